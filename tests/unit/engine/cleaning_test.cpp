@@ -137,6 +137,7 @@ TEST_CASE("a version that no reader can see is unlinked when its successor is wr
     const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
     const auto put = [&](Bytes value) {
         engine->write("key", value, Always(), {}).value();
+        const kvilt::detail::MutexLock lock(engine->state().writer);
         return engine->state().active->index.find("key");
     };
     put("first");
@@ -195,7 +196,10 @@ TEST_CASE("an erased key leaves the index immediately unless a snapshot sees it 
     using EnginePolicies = engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
     MemoryWorld world;
     const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
-    const auto head_of = [&](Bytes key) { return engine->state().active->index.find(key); };
+    const auto head_of = [&](Bytes key) {
+        const kvilt::detail::MutexLock lock(engine->state().writer);
+        return engine->state().active->index.find(key);
+    };
     for (const char* key : {"seen", "unseen", "batched"}) engine->write(key, "value", Always(), {}).value();
     engine->write("unseen", std::nullopt, Always(), {}).value();
     CHECK(head_of("unseen") == nullptr);

@@ -35,7 +35,10 @@ TEST_CASE("a batch that writes one key many times leaves only the last version")
     using EnginePolicies = engine::EnginePolicies<memtable::Art<>, log::Mapped, table::None, conflict::Overwrite>;
     MemoryWorld world;
     const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
-    const auto head = [&] { return engine->state().active->index.find("key"); };
+    const auto head = [&] {
+        const kvilt::detail::MutexLock lock(engine->state().writer);
+        return engine->state().active->index.find("key");
+    };
     engine->write("key", "before", Always(), {}).value();
     const Sequence at = engine->take_snapshot();
     Batch batch;

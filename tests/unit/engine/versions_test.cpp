@@ -127,6 +127,7 @@ using OnDisk = engine::EnginePolicies<memtable::Hash<>, log::Written, table::Non
 template <class Engine>
 std::size_t chain_length(Engine& engine, Bytes key) {
     std::size_t length = 0;
+    const kvilt::detail::MutexLock lock(engine.state().writer);
     for (const LogRecord* at = engine.state().active->index.find(key); at != nullptr; at = at->older()) ++length;
     return length;
 }

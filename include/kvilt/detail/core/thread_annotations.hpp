@@ -2,12 +2,15 @@
 // https://clang.llvm.org/docs/ThreadSafetyAnalysis.html
 //
 // libstdc++ does not annotate its mutexes or lock guards. To have a field checked, declare its mutex as a CheckedMutex
-// and lock it with MutexLock or UniqueLock. With other compilers, the macros expand to nothing and the three types are
+// and lock it with MutexLock or UniqueLock. With other compilers, the macros expand to nothing and the lock types are
 // aliases of the standard ones.
 //
-// The analysis works on one function at a time and compares locks by their spelling. It cannot follow a lock into a
-// lambda, into a container of locks, or into another object that refers to the same mutex. In those cases, a comment
-// states the locking rule instead.
+// The analysis works on one function at a time and compares locks by their spelling, so it cannot tell that two objects
+// refer to the same mutex. Declare such a mutex as a RoleMutex, and name its LockRole in the annotations. The analysis
+// then proves that a mutex with that role is held, but not which instance.
+//
+// A lambda is analyzed as a separate function and needs its own annotation. Constructors and destructors are not
+// checked.
 #pragma once
 
 #include <mutex>
@@ -24,8 +27,18 @@
 #define KVILT_REQUIRES(...) KVILT_THREAD_ANNOTATION(requires_capability(__VA_ARGS__))
 // The caller must not hold these locks, because the function acquires them.
 #define KVILT_EXCLUDES(...) KVILT_THREAD_ANNOTATION(locks_excluded(__VA_ARGS__))
+// The function returns an object that holds these locks, and the caller keeps that object until it returns. Use this
+// for a container of locks, which the analysis cannot follow.
+#define KVILT_RETURNS_HOLDING(...) KVILT_THREAD_ANNOTATION(assert_capability(__VA_ARGS__))
+// The function returns this lock, so the analysis treats a call to it as another spelling of the lock.
+#define KVILT_RETURNS_LOCK(lock) KVILT_THREAD_ANNOTATION(lock_returned(lock))
+// Turns the analysis off for one function or lambda. A comment must explain why the code is safe.
+#define KVILT_UNCHECKED KVILT_THREAD_ANNOTATION(no_thread_safety_analysis)
 
 namespace kvilt::detail {
+
+// Stands for every mutex that serves one purpose, such as the writer locks of all engines.
+struct KVILT_THREAD_ANNOTATION(capability("mutex")) LockRole {};
 
 #if defined(__clang__)
 
@@ -55,10 +68,43 @@ public:
     void unlock() __attribute__((release_capability())) { std::unique_lock<Mutex>::unlock(); }
 };
 
+// A mutex that annotations refer to by the LockRole that `Role::role()` names. Lock it with MutexLock or UniqueLock.
+template <class Mutex, class Role>
+class RoleMutex : public Mutex {};
+
+template <class Mutex, class Role>
+class __attribute__((scoped_lockable)) MutexLock<RoleMutex<Mutex, Role>> {
+public:
+    explicit MutexLock(Mutex& mutex) __attribute__((acquire_capability(Role::role()))) : guard_(mutex) {}
+    ~MutexLock() __attribute__((release_capability())) {}
+
+private:
+    std::lock_guard<Mutex> guard_;
+};
+
+template <class Mutex, class Role>
+class __attribute__((scoped_lockable)) UniqueLock<RoleMutex<Mutex, Role>> : public std::unique_lock<Mutex> {
+public:
+    explicit UniqueLock(Mutex& mutex) __attribute__((acquire_capability(Role::role())))
+        : std::unique_lock<Mutex>(mutex) {}
+    UniqueLock(Mutex& mutex, std::defer_lock_t defer) __attribute__((locks_excluded(Role::role())))
+        : std::unique_lock<Mutex>(mutex, defer) {}
+    ~UniqueLock() __attribute__((release_capability())) {}
+
+    void lock() __attribute__((acquire_capability())) { std::unique_lock<Mutex>::lock(); }
+    bool try_lock() __attribute__((try_acquire_capability(true))) { return std::unique_lock<Mutex>::try_lock(); }
+    void unlock() __attribute__((release_capability())) { std::unique_lock<Mutex>::unlock(); }
+};
+
+template <class Mutex, class Role, class... Tag>
+UniqueLock(RoleMutex<Mutex, Role>&, Tag...) -> UniqueLock<RoleMutex<Mutex, Role>>;
+
 #else
 
 template <class Mutex>
 using CheckedMutex = Mutex;
+template <class Mutex, class>
+using RoleMutex = Mutex;
 template <class Mutex>
 using MutexLock = std::lock_guard<Mutex>;
 template <class Mutex>

@@ -25,9 +25,9 @@ inline Result<void> prepare_checkpoint(const Environment& environment, const std
     return Manifest::mark_unfinished(environment, directory);
 }
 
-// Hard-links the SSTables and writes a new manifest. The caller holds the maintainer lock and has already flushed.
+// Hard-links the SSTables and writes a new manifest. The caller has already flushed.
 template <class P>
-Result<void> checkpoint_tables(State<P>& state, const std::string& directory) {
+Result<void> checkpoint_tables(State<P>& state, const std::string& directory) KVILT_REQUIRES(maintainer_lock) {
     const typename Epochs<typename P::Threads>::Pin pin(state.epochs);
     const SuperVersion<P>& view = state.current_view();
     if (state.options.read_only && (view.active->index.count() != 0 || view.active->has_range_tombstones))
@@ -37,7 +37,7 @@ Result<void> checkpoint_tables(State<P>& state, const std::string& directory) {
                 " contains records that a read-only store cannot flush to SSTables; open it without .read_only");
     KVILT_TRY(prepare_checkpoint(state.disk.environment, directory));
     KVILT_TRY(state.tables->link(*view.tables, directory));
-    const ManifestState& own = state.disk.manifest->state();
+    const ManifestState& own = state.manifest().state();
     auto made = Manifest::create(state.disk.environment, directory,
                                  {.identity = own.identity, // the SSTable checksums depend on it
                                   .formats = own.formats,
@@ -87,7 +87,7 @@ private:
     // Takes the maintainer lock, because the maintainer edits the manifest when it frees segments.
     ManifestState empty_copy() const {
         const detail::MutexLock lock(state_.maintainer);
-        const ManifestState& own = state_.disk.manifest->state();
+        const ManifestState& own = state_.manifest().state();
         return {.identity = own.identity, .formats = own.formats};
     }
 

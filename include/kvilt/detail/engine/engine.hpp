@@ -130,7 +130,7 @@ public:
             if constexpr (expires) current = found.deadline;
             return equal;
         };
-        const auto append_desired = [&] {
+        const auto append_desired = [&]() KVILT_REQUIRES(writer_lock) {
             const DeadlineStamp stamp(expires && desired ? deadline.value_or(current) : no_deadline);
             const Kind kind = desired ? Kind::put : Kind::tombstone;
             return append({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = value}});
@@ -146,7 +146,7 @@ public:
     Result<void> put_metadata(Bytes key, Bytes value) {
         const Record record{.key = key, .cell = {.kind = Kind::put, .value = value}};
         const std::size_t bytes = LogRecord::bytes_for(record);
-        const auto write = [&] { return append(record); };
+        const auto write = [&]() KVILT_REQUIRES(writer_lock) { return append(record); };
         return or_in_reserve(commit_frame(bytes, false, Always(), write, {}), bytes, write);
     }
 
@@ -154,7 +154,7 @@ public:
     // `grows`, and put_metadata() for `is_metadata`.
     Result<void> commit_unsynced(Bytes records, std::size_t count, bool grows, bool is_metadata) {
         bool had_room = false;
-        const auto write = [&] {
+        const auto write = [&]() KVILT_REQUIRES(writer_lock) {
             had_room = true;
             return writer_.append(FrameKind::records, records.size(), count,
                                   [&](char* at, Sequence first) { Writer<P>::copy_numbered(at, records, first); });
@@ -169,7 +169,7 @@ public:
         KVILT_TRY(batch.check());
         if (batch.empty()) return {};
         KVILT_TRY(begin_range_tombstones_for(batch));
-        const auto write = [&] { return writer_.append(batch); };
+        const auto write = [&]() KVILT_REQUIRES(writer_lock) { return writer_.append(batch); };
         return commit_frame(batch.bytes().size(), batch.grows(), Always(), write, options);
     }
 
@@ -189,7 +189,7 @@ public:
             passed = verdict;
             return passed && !batch.empty();
         };
-        const auto write = [&] { return writer_.append(batch); };
+        const auto write = [&]() KVILT_REQUIRES(writer_lock) { return writer_.append(batch); };
         KVILT_TRY(commit_frame(batch.bytes().size(), batch.grows(), has_work, write, options));
         return passed;
     }
@@ -486,7 +486,7 @@ public:
     MaintenanceScheduler<P>& maintenance() noexcept { return maintenance_; }
     Expiry<P>& expiry() noexcept { return expiry_; }
 
-    KVILT_EXCLUDES(state_->writer)
+    KVILT_EXCLUDES(writer_lock)
     Result<void> sync_to(LogPosition end)
         requires P::durable
     {
@@ -500,7 +500,7 @@ public:
 
     // Applies back-pressure after a commit that ends at `end`, and syncs the log if necessary.
     [[gnu::always_inline]] Result<void> after_commit(LogPosition end, std::size_t bytes, const WriteOptions& options)
-        KVILT_EXCLUDES(state_->writer) {
+        KVILT_EXCLUDES(writer_lock) {
         maintenance_.after_commit(bytes);
         if constexpr (P::durable)
             if (syncs(options)) return sync_to(end);
@@ -525,7 +525,7 @@ public:
     template <std::same_as<detail::Fence>... Fences>
     Result<void> write_record(const Record& record, const WriteOptions& options, const Fences&... fences) {
         KVILT_TRY(check_sizes(record.key.size(), record.cell.value.size()));
-        const auto append_fenced = [&]() -> Result<LogPosition> {
+        const auto append_fenced = [&]() KVILT_REQUIRES(writer_lock) -> Result<LogPosition> {
             if (!(fences.holds() && ...)) [[unlikely]]
                 return detail::Fence::stale();
             return append(record);
@@ -534,7 +534,7 @@ public:
         return commit_frame(LogRecord::bytes_for(record), grows, Always(), append_fenced, options);
     }
 
-    [[gnu::always_inline]] Result<LogPosition> append(const Record& record) {
+    [[gnu::always_inline]] Result<LogPosition> append(const Record& record) KVILT_REQUIRES(writer_lock) {
         return writer_.append(FrameKind::records, LogRecord::bytes_for(record), 1, [&](char* at, Sequence first) {
             Record numbered = record;
             numbered.sequence = first;
@@ -548,7 +548,9 @@ public:
     Result<void> commit_frame(std::size_t body_bytes, bool grows, Check check, Append append,
                               const WriteOptions& options) {
         const auto entered = state_->exclusive_use.enter();
-        const auto prepare = [&]() __attribute__((always_inline)) { return writer_.prepare(body_bytes, grows); };
+        const auto prepare = [&]() __attribute__((always_inline)) KVILT_REQUIRES(writer_lock) {
+            return writer_.prepare(body_bytes, grows);
+        };
         if constexpr (expires)
             return expiry_.write(body_bytes,
                                  [&] { return commit_loop(body_bytes, prepare, check, append, options, sync_by); });
@@ -576,7 +578,8 @@ public:
     template <class Prepare, class Check, class Append>
     [[gnu::always_inline]] Result<void> commit_loop(const std::size_t& body_bytes, const Prepare& prepare,
                                                     [[maybe_unused]] const Check& check, const Append& append,
-                                                    const WriteOptions& options, SyncBy sync_by) {
+                                                    const WriteOptions& options, SyncBy sync_by)
+        KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(check_sync(options));
         for (;;) {
@@ -699,7 +702,8 @@ private:
         return state_->check_present();
     }
 
-    KVILT_REQUIRES(state_->maintainer)
+    KVILT_REQUIRES(maintainer_lock)
+    KVILT_EXCLUDES(writer_lock)
     Result<void> flush_under_lock()
         requires P::tables
     {
@@ -711,8 +715,8 @@ private:
         return maintenance_.maintainer().flush_all();
     }
 
-    Result<void> rewrite_log() KVILT_REQUIRES(state_->maintainer) {
-        KVILT_TRY(state_->disk.manifest->rewrite(state_->disk.manifest->state()));
+    Result<void> rewrite_log() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        KVILT_TRY(state_->manifest().rewrite(state_->manifest().state()));
         if constexpr (P::durable) {
             const detail::MutexLock syncing(state_->syncer);
             const detail::MutexLock writing(state_->writer);
@@ -724,8 +728,9 @@ private:
     }
 
     // Seals the log and lists its segments in the manifest, so that recovery treats missing data as corruption rather
-    // than as a torn tail.
-    Result<void> seal_on_close() {
+    // than as a torn tail. It edits the manifest without the maintainer lock, because the worker has stopped and no
+    // other call may overlap close().
+    Result<void> seal_on_close() KVILT_UNCHECKED {
         if constexpr (P::durable) {
             const detail::MutexLock lock(state_->writer);
             state_->epochs.collect();
@@ -737,7 +742,7 @@ private:
             ManifestEdit edit{.unlisted_from = log.next_number()};
             for (const SegmentNumber number : log.segments())
                 edit.sealed.push_back({number, static_cast<std::uint32_t>(log.used_bytes(number))});
-            return state_->disk.manifest->append(edit);
+            return state_->manifest().append(edit);
         } else if constexpr (P::tables) {
             return flush();
         } else {

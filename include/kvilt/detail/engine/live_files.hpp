@@ -23,7 +23,7 @@ template <class P>
 class LiveFiles {
 public:
     // The caller holds the maintainer lock and the writer lock.
-    explicit LiveFiles(State<P>& state) : state_(&state), manifest_(state.disk.manifest->state()) {
+    explicit LiveFiles(State<P>& state) : state_(&state), manifest_(state.manifest().state()) {
         const LogState stored = std::exchange(manifest_.log, {});
         if constexpr (P::durable) {
             segments_in_use_.emplace(state);
@@ -172,7 +172,7 @@ template <class P>
 std::vector<std::unique_ptr<LiveFiles<P>>> pin_live_files(const std::vector<Engine<P>*>& engines) {
     std::vector<std::unique_lock<decltype(State<P>::maintainer)>> maintainers;
     for (Engine<P>* const engine : engines) maintainers.emplace_back(engine->state().maintainer);
-    std::vector<std::unique_lock<typename State<P>::Mutex>> writers;
+    std::vector<std::unique_lock<typename State<P>::WriterMutex>> writers;
     for (Engine<P>* const engine : engines) writers.emplace_back(engine->state().writer);
     std::vector<std::unique_ptr<LiveFiles<P>>> pinned;
     for (Engine<P>* const engine : engines) pinned.push_back(std::make_unique<LiveFiles<P>>(engine->state()));

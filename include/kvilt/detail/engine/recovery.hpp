@@ -145,13 +145,14 @@ private:
         return {};
     }
 
-    // There are no readers yet, so records can be indexed without regard to the published sequence.
-    Result<void> replay() {
+    // There are no readers yet, so records can be indexed without regard to the published sequence. No other thread
+    // has the state either, so replay() and its helpers do not take the writer lock.
+    Result<void> replay() KVILT_UNCHECKED {
         Sequence highest = flushed();
         if constexpr (P::tables) range_tombstones_ = disk().manifest->state().range_tombstones;
         if constexpr (P::durable) {
             PrefetchQueue recovered(state_->active->index, [this](LogRecord& record) { index_recovered(&record); });
-            KVILT_TRY(state_->log->replay(scan_, [&](const Frame& frame) -> Result<void> {
+            KVILT_TRY(state_->log->replay(scan_, [&](const Frame& frame) KVILT_UNCHECKED -> Result<void> {
                 bool descriptor = frame.kind == FrameKind::part;
                 state_->active->has_parts = state_->active->has_parts || descriptor;
                 frame.for_each([&](LogRecord& record) {
@@ -180,7 +181,7 @@ private:
         return {};
     }
 
-    void recover_range_tombstone(const LogRecord& record) {
+    void recover_range_tombstone(const LogRecord& record) KVILT_UNCHECKED {
         state_->active->has_range_tombstones = true;
         // Keep the list sorted: the cleaner may have copied this tombstone past a newer one.
         std::size_t at = range_tombstones_.size();
@@ -193,7 +194,7 @@ private:
     // sequence wins, and a copy wins over its original because it is in the newer segment. Version 0.1.0 also copied
     // old versions for snapshots. Such a version can be in a later segment than the tombstone that hides it, and
     // `stale_until` keeps that tombstone from being freed first.
-    void index_recovered(LogRecord* record) {
+    void index_recovered(LogRecord* record) KVILT_UNCHECKED {
         auto& index = state_->active->index;
         record->set_older(nullptr);
         if constexpr (P::tables)

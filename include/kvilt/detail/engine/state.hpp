@@ -123,6 +123,18 @@ struct Counters {
     Atomic<std::uint64_t> bytes_cut{0}; // log bytes that the last recovery discarded
 };
 
+// The names by which annotations refer to State::maintainer and State::writer.
+inline constexpr detail::LockRole maintainer_lock{};
+inline constexpr detail::LockRole writer_lock{};
+
+// Clang cannot resolve a lock that is passed as a template argument, so RoleMutex gets the roles through these types.
+struct MaintainerRole {
+    static const detail::LockRole& role() KVILT_RETURNS_LOCK(maintainer_lock) { return maintainer_lock; }
+};
+struct WriterRole {
+    static const detail::LockRole& role() KVILT_RETURNS_LOCK(writer_lock) { return writer_lock; }
+};
+
 // Locking. The engine has four locks, listed in the order in which a thread must acquire them:
 //
 //   maintainer  Serializes flushes, compactions and manifest edits. It is held across I/O.
@@ -136,12 +148,13 @@ struct Counters {
 // 3. A thread that needs the writer locks of several shards acquires them in ascending shard order.
 //
 // The writer lock is acquired by Engine and relied on by Writer, Cleaner and others, each through its own reference to
-// this State. Clang's analysis cannot tell that these references alias, so comments mark the fields and functions that
-// need the writer lock.
+// this State. Clang's analysis cannot tell that these references alias, so annotations name the roles `writer_lock` and
+// `maintainer_lock` instead of the mutexes. The analysis therefore catches a missing lock, but not a lock on the wrong
+// shard. It also does not see inside the log and table policies, or check the lock order beyond KVILT_EXCLUDES.
 template <class P>
 struct State {
     using Threads = typename P::Threads;
-    using Mutex = detail::CheckedMutex<typename Threads::Mutex>;
+    using WriterMutex = detail::RoleMutex<typename Threads::Mutex, WriterRole>;
     template <class T>
     using Atomic = typename Threads::template Atomic<T>;
 
@@ -176,7 +189,7 @@ struct State {
 
     std::unique_ptr<typename P::Log> log{};
     std::unique_ptr<typename TablesOf<P>::type> tables{};
-    [[no_unique_address]] Mutex freeing{};
+    [[no_unique_address]] detail::CheckedMutex<typename Threads::Mutex> freeing{};
     std::vector<SegmentNumber> ready_segments KVILT_GUARDED_BY(freeing){};
     std::size_t retired_segments KVILT_GUARDED_BY(freeing) = 0; // retired, but not yet in ready_segments
     int segment_readers KVILT_GUARDED_BY(freeing) = 0;
@@ -184,9 +197,9 @@ struct State {
     Epochs<Threads> epochs{}; // destroyed before the objects that its retired items refer to
     VersionCopies<Threads> copies{epochs};
 
-    [[no_unique_address]] detail::CheckedMutex<WaiterCountingMutex<Threads>> maintainer{};
+    [[no_unique_address]] detail::RoleMutex<WaiterCountingMutex<Threads>, MaintainerRole> maintainer{};
     [[no_unique_address]] detail::CheckedMutex<GroupCommitLock<Threads>> syncer{};
-    [[no_unique_address]] Mutex writer{};
+    [[no_unique_address]] WriterMutex writer{};
     WriteGate<Threads> gate{};
 
     Atomic<bool> work_pending{false};     // a memtable is frozen, or segments are waiting to be freed
@@ -195,11 +208,17 @@ struct State {
     Atomic<Sequence> published{0};        // readers see every record up to this sequence
     Atomic<bool> may_erase_ranges{false}; // the manifest allows range tombstones
     Atomic<SuperVersion<P>*> view{nullptr};
-    ReservedSpace<Threads> reserved_space{}; // log-only stores and ring nodes; guarded by `writer`
-    MemTableInstance<P>* active = nullptr;   // guarded by `writer`
-    std::size_t live_bytes = 0;              // log-only stores: live records plus frame headers; guarded by `writer`
-    SegmentNumber stale_until = 0;           // up to this segment, a version may follow the tombstone that hides it
+    ReservedSpace<Threads> reserved_space KVILT_GUARDED_BY(writer_lock){}; // log-only stores and ring nodes
+    // A log-only store never replaces its memtable, so its readers load this pointer without the lock.
+    MemTableInstance<P>* active KVILT_GUARDED_BY(writer_lock) = nullptr;
+    std::size_t live_bytes KVILT_GUARDED_BY(writer_lock) = 0; // log-only stores: live records plus frame headers
+    SegmentNumber stale_until = 0; // up to this segment, a version may follow the tombstone that hides it
     [[no_unique_address]] kvilt::detail::ExclusiveUse<Threads> exclusive_use{};
+
+    // Returns the manifest of an open engine. Only recovery, which runs before the engine is shared, uses
+    // `disk.manifest` directly.
+    [[gnu::always_inline]] Manifest& manifest() KVILT_REQUIRES(maintainer_lock) { return *disk.manifest; }
+    [[gnu::always_inline]] const Manifest& manifest() const KVILT_REQUIRES(maintainer_lock) { return *disk.manifest; }
 
     // Puts the store into read-only mode if its files have been deleted.
     Result<void> check_present() {
@@ -210,12 +229,12 @@ struct State {
 
     // Updates live_bytes after `record` has replaced `old` as the newest version of its key. `old` is null for a new
     // key.
-    void count_live_bytes(const LogRecord& record, const LogRecord* old) noexcept {
+    void count_live_bytes(const LogRecord& record, const LogRecord* old) noexcept KVILT_REQUIRES(writer_lock) {
         live_bytes += weight(record);
         if (old != nullptr) live_bytes -= weight(*old);
     }
     // Reverts count_live_bytes(). `previous` is the version that becomes the newest again, or null.
-    void uncount_live_bytes(const LogRecord& record, const LogRecord* previous) noexcept {
+    void uncount_live_bytes(const LogRecord& record, const LogRecord* previous) noexcept KVILT_REQUIRES(writer_lock) {
         live_bytes -= weight(record);
         if (previous != nullptr) live_bytes += weight(*previous);
     }
@@ -229,7 +248,7 @@ struct State {
 
     // Syncs the commits made so far in segment `from` and all later segments, then records the synced position in the
     // log.
-    KVILT_EXCLUDES(writer)
+    KVILT_EXCLUDES(writer_lock)
     Result<void> sync_log(SegmentNumber from = 0)
         requires P::durable
     {
@@ -240,8 +259,9 @@ struct State {
         return {};
     }
 
-    // Creates the first memtable and publishes a SuperVersion that contains it.
-    void publish_first_view() {
+    // Creates the first memtable and publishes a SuperVersion that contains it. Needs no lock, because the state is
+    // not shared yet.
+    void publish_first_view() KVILT_UNCHECKED {
         auto first = std::make_unique<SuperVersion<P>>();
         active = first->active = first->oldest = new_memtable();
         if constexpr (P::tables) first->tables = tables->current();
@@ -249,8 +269,8 @@ struct State {
         publish_view(std::move(first));
     }
 
-    // Installs `next` and retires the previous SuperVersion. The caller holds the writer lock.
-    void publish_view(std::unique_ptr<SuperVersion<P>> next) {
+    // Installs `next` and retires the previous SuperVersion.
+    void publish_view(std::unique_ptr<SuperVersion<P>> next) KVILT_REQUIRES(writer_lock) {
         next->birth_epoch = epochs.now();
         SuperVersion<P>* old = view.exchange(next.release(), std::memory_order_seq_cst);
         if (old != nullptr) epochs.retire_delete(old->birth_epoch, old);
@@ -262,8 +282,7 @@ struct State {
     const RangeTombstonesPtr* range_tombstones() const noexcept {
         return range_tombstones_.load(std::memory_order_seq_cst);
     }
-    // The caller holds the writer lock.
-    void set_range_tombstones(std::unique_ptr<RangeTombstonesPtr> next) noexcept {
+    void set_range_tombstones(std::unique_ptr<RangeTombstonesPtr> next) noexcept KVILT_REQUIRES(writer_lock) {
         RangeTombstonesPtr* const old = range_tombstones_.exchange(next.release(), std::memory_order_seq_cst);
         if (old != nullptr) epochs.retire_delete(0, old);
     }
@@ -299,10 +318,10 @@ struct State {
             });
     }
 
-    // Returns unreachable segments to the log, except for any that a scan still needs. The caller holds the writer
-    // lock. In a multithreaded LSM store the worker deletes the files later. Other stores delete them immediately,
-    // which keeps a log-only store within twice the size of its live data.
-    void free_ready() KVILT_EXCLUDES(freeing) {
+    // Returns unreachable segments to the log, except for any that a scan still needs. In a multithreaded LSM store
+    // the worker deletes the files later. Other stores delete them immediately, which keeps a log-only store within
+    // twice the size of its live data.
+    void free_ready() KVILT_REQUIRES(writer_lock) KVILT_EXCLUDES(freeing) {
         const detail::MutexLock lock(freeing);
         if (segment_readers != 0 || ready_segments.empty()) return;
         erase_where(ready_segments, [this](SegmentNumber number) {
@@ -323,7 +342,7 @@ struct State {
     }
 
     // Frees the segments that a finished scan was holding. If there are no writers, nothing else would free them.
-    void free_after_scan() noexcept KVILT_EXCLUDES(writer, freeing) {
+    void free_after_scan() noexcept KVILT_EXCLUDES(writer_lock, freeing) {
         KVILT_TRY_BLOCK {
             epochs.collect();
             if (detail::UniqueLock lock(freeing); ready_segments.empty()) return;

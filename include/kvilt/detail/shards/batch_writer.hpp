@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/shards/batch_parts.hpp>
 
@@ -44,7 +45,7 @@ public:
     template <class Condition>
     Result<bool> apply(const std::vector<Part>& parts, const std::vector<std::size_t>& read, Condition&& holds,
                        const WriteOptions& options) {
-        std::unique_lock writing(mutex_);
+        kvilt::detail::UniqueLock writing(mutex_);
         for (;;) {
             bool applied = false;
             KVILT_TRY_ASSIGN(blocked, try_apply(parts, read, holds, applied));
@@ -65,11 +66,13 @@ public:
     auto& mutex() noexcept { return mutex_; }
 
 private:
+    using Mutex = kvilt::detail::HookDeferringMutex<typename P::Threads::Mutex>;
     using Staged = typename engine::Writer<P>::Staged;
     using Locks = std::vector<std::unique_lock<typename P::Threads::Mutex>>;
 
     // Acquires the writer locks of these shards in ascending order, as Router::take_snapshot() does.
-    Locks lock(const std::vector<Part>& parts, const std::vector<std::size_t>& read) const {
+    Locks lock(const std::vector<Part>& parts, const std::vector<std::size_t>& read) const
+        KVILT_RETURNS_HOLDING(engine::writer_lock) {
         Locks locks;
         auto next = read.begin();
         const auto lock_read = [&](std::size_t end) {
@@ -86,7 +89,7 @@ private:
     // Returns the shard that must make room before the batch can be retried, or null if the attempt has finished.
     template <class Condition>
     Result<Engine*> try_apply(const std::vector<Part>& parts, const std::vector<std::size_t>& read, Condition& holds,
-                              bool& applied) {
+                              bool& applied) KVILT_REQUIRES(mutex_) KVILT_EXCLUDES(engine::writer_lock) {
         const auto locks = lock(parts, read);
         const std::size_t descriptor_bytes =
             P::durable ? LogRecord::bytes_for(0, 0, BatchParts::bytes_for(parts.size() + read.size())) : 0;
@@ -111,7 +114,7 @@ private:
 
     // Stages every part, which performs all allocations. If one throws, the parts already staged are rolled back.
     std::vector<Staged> stage(const std::vector<Part>& parts, const std::vector<std::size_t>& read,
-                              std::size_t descriptor_bytes) {
+                              std::size_t descriptor_bytes) KVILT_REQUIRES(engine::writer_lock) {
         BatchParts descriptor;
         for (const std::size_t shard : read) descriptor.add(shard, shards_[shard]->state().published.load());
         for (const Part& part : parts) descriptor.add(part.shard, shards_[part.shard]->state().published.load() + 1);
@@ -127,7 +130,8 @@ private:
         return staged;
     }
 
-    Staged stage(const Part& part, const BatchParts& descriptor, std::size_t descriptor_bytes) {
+    Staged stage(const Part& part, const BatchParts& descriptor, std::size_t descriptor_bytes)
+        KVILT_REQUIRES(engine::writer_lock) {
         const Bytes records = part.records.bytes();
         shards_[part.shard]->state().active->has_parts = P::durable;
         return writer_of(part).stage(P::durable ? FrameKind::part : FrameKind::records,
@@ -140,7 +144,8 @@ private:
     }
 
     // Commits every part. If one fails, the others are rolled back and their shards become read-only (invariant 4).
-    Result<void> commit(const std::vector<Part>& parts, const std::vector<Staged>& staged) {
+    Result<void> commit(const std::vector<Part>& parts, const std::vector<Staged>& staged)
+        KVILT_REQUIRES(engine::writer_lock) {
         for (std::size_t failed = 0; failed < parts.size(); ++failed) {
             auto committed = writer_of(parts[failed]).commit(staged[failed]);
             if (committed) continue;
@@ -158,7 +163,7 @@ private:
     }
 
     const std::vector<std::unique_ptr<Engine>>& shards_;
-    [[no_unique_address]] kvilt::detail::HookDeferringMutex<typename P::Threads::Mutex> mutex_{};
+    [[no_unique_address]] kvilt::detail::CheckedMutex<Mutex> mutex_{};
 };
 
 } // namespace kvilt::cluster

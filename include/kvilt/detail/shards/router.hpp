@@ -398,7 +398,7 @@ private:
 
     using Locks = std::vector<std::unique_lock<typename P::Threads::Mutex>>;
 
-    Locks lock_all() const {
+    Locks lock_all() const KVILT_RETURNS_HOLDING(engine::writer_lock) {
         Locks locks;
         for (const auto& shard : shards_) locks.emplace_back(shard->state().writer);
         return locks;

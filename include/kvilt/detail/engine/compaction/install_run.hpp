@@ -46,15 +46,15 @@ public:
 
     // Returns false if it has to be tried again, because writers have used the sequences of the run, or written a key
     // that must be absent. After an error the store is as before. Errc::exists: there is such a key.
-    Result<bool> install() {
+    Result<bool> install() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         KVILT_TRY(state_.health.check_writable());
         {
-            const std::lock_guard maintaining(state_.maintainer);
+            const detail::MutexLock maintaining(state_.maintainer);
             KVILT_TRY(flush_most());
             CommitCursor seen = CommitCursor::at(state_.log->end());
             seen.seen = state_.published.load();
             KVILT_TRY(check_absent(engine_, absent_));
-            std::unique_lock writing(state_.writer);
+            detail::UniqueLock writing(state_.writer);
             while (state_.current_view().frozen != 0) {
                 writing.unlock();
                 KVILT_TRY(engine_.maintenance().maintainer().flush_all());
@@ -74,7 +74,7 @@ private:
     using Tables = typename TablesOf<P>::type;
 
     // Whether no commit since has written such a key.
-    bool still_absent(CommitCursor& seen) const {
+    bool still_absent(CommitCursor& seen) const KVILT_REQUIRES(writer_lock) {
         const auto affects = [this](const LogRecord& record) {
             return std::any_of(absent_.begin(), absent_.end(),
                                [&](const std::string& prefix) { return record.key().starts_with(prefix); });
@@ -82,11 +82,11 @@ private:
         return commits_since(state_, seen, ~std::size_t{0}, affects) == Changes::none;
     }
 
-    Result<void> flush_most() {
+    Result<void> flush_most() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         auto& maintainer = engine_.maintenance().maintainer();
         KVILT_TRY(maintainer.flush_all()); // first: only a few memtables may be frozen at a time
         {
-            const std::lock_guard writing(state_.writer);
+            const detail::MutexLock writing(state_.writer);
             KVILT_TRY(engine_.writer().freeze());
         }
         return maintainer.flush_all();
@@ -95,7 +95,7 @@ private:
     // With the writer lock held and no frozen memtable. One edit of the manifest adds the run, and the rest of what is
     // in memory. One view has both, and a new memtable. If the old one got later writes, a scan that began before could
     // see these without the run.
-    Result<void> install_alone() {
+    Result<void> install_alone() KVILT_REQUIRES(maintainer_lock, writer_lock) {
         [[maybe_unused]] TaskTimer<P> timer(state_, Task::load); // the time for which writers wait
         memtable_ = state_.active;
         KVILT_TRY(state_.log->end_segment());
@@ -116,12 +116,12 @@ private:
         change.range_tombstones = ErasedRanges<P>(state_).committed_until(memtable_->highest);
         if constexpr (P::durable) change.freed = memtable_->segments;
         Result<void> recorded;
-        KVILT_TRY_BLOCK { recorded = state_.disk.manifest->append(std::move(change)); }
+        KVILT_TRY_BLOCK { recorded = state_.manifest().append(std::move(change)); }
         KVILT_CATCH(const std::bad_alloc&) { // the edit may be on disk, and later writes would get lower sequences
             recorded = failure(Errc::full, "bulk load", {}, ENOMEM);
         }
         if (!recorded) {
-            if (state_.disk.manifest->broken()) return state_.health.enter_read_only(std::move(recorded).error());
+            if (state_.manifest().broken()) return state_.health.enter_read_only(std::move(recorded).error());
             state_.tables->discard(prepared);
             return recorded;
         }
@@ -140,12 +140,12 @@ private:
 
     // Merges runs if there are too many. Many small loads in a row can add them faster than the worker merges them; and
     // without a worker, only calls like this one do maintenance. A failure is tried again later.
-    void compact() {
+    void compact() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         constexpr std::size_t runs_max = 16;
         auto& maintainer = engine_.maintenance().maintainer();
         KVILT_TRY_BLOCK {
             for (Result<bool> more = true; more && *more;) {
-                const std::lock_guard maintaining(state_.maintainer); // between two slices, writers may flush
+                const detail::MutexLock maintaining(state_.maintainer); // between two slices, writers may flush
                 if (MaintenanceScheduler<P>::has_worker && maintainer.current().runs() <= runs_max) break;
                 more = maintainer.compact_slice(Maintainer<P>::slice_bytes);
             }

@@ -13,8 +13,8 @@
 
 namespace kvilt::engine {
 
-// The caller holds the maintainer lock but not the writer lock. A failed call changes nothing and may be repeated. Only
-// a failed manifest edit and damaged input make the store read-only.
+// A failed call changes nothing and may be repeated. Only a failed manifest edit and damaged input make the store
+// read-only.
 template <class P>
     requires P::tables
 class Maintainer {
@@ -26,7 +26,7 @@ public:
     bool flush_due() const { return frozen_count() != 0; }
 
     // Writes the oldest frozen memtable, if there is one, to a run.
-    Result<void> flush_oldest() {
+    Result<void> flush_oldest() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         bool done = !flush_due();
         while (!done) {
             KVILT_TRY_ASSIGN(whole, flush_slice(slice_bytes));
@@ -36,7 +36,7 @@ public:
     }
 
     // Writes about `bytes` more of the oldest frozen memtable, which must exist. Returns true when it is complete.
-    Result<bool> flush_slice(std::size_t bytes) {
+    Result<bool> flush_slice(std::size_t bytes) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         [[maybe_unused]] TaskTimer<P> timer(state_, Task::flush);
         if (!flush_) {
             flushing_ = oldest_frozen();
@@ -68,14 +68,15 @@ public:
     }
 
     // Flushes what is frozen at the time of the call. With fast writers there is always more.
-    Result<void> flush_all() {
+    Result<void> flush_all() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         for (std::size_t left = frozen_count(); left > 0; --left) KVILT_TRY(flush_oldest());
         return {};
     }
 
     // Does about `bytes` more of the present compaction, or plans one. Returns false if the tables need none. Between
     // two slices the caller flushes what was frozen meanwhile.
-    Result<bool> compact_slice(std::size_t bytes, bool everything = false) {
+    Result<bool> compact_slice(std::size_t bytes, bool everything = false) KVILT_REQUIRES(maintainer_lock)
+        KVILT_EXCLUDES(writer_lock) {
         if (!job_) {
             KVILT_TRY(drop_erased_files());
             job_ = state_.tables->plan(current(), state_.snapshots.list(), everything, erased_ranges_.hiding());
@@ -99,7 +100,7 @@ public:
 
     // Merges all present tables into one run without hidden records and without tombstones that hide nothing. Flushes
     // what is frozen meanwhile.
-    Result<void> compact_all() {
+    Result<void> compact_all() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         while (job_) KVILT_TRY(compact_and_flush(false));
         do KVILT_TRY(compact_and_flush(true));
         while (job_);
@@ -109,7 +110,7 @@ public:
     // Compacts while the store is being opened, because a short-lived process abandons every job that it begins. Small
     // tables are brought into shape completely. Large ones wait until a level is far over its limit, so that a
     // long-lived process rarely waits here. A job that is unfinished afterwards continues as usual.
-    Result<void> compact_overdue() {
+    Result<void> compact_overdue() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         constexpr std::size_t small_bytes = 32 << 20;
         if (table_bytes() > small_bytes && !compaction_overdue()) return {};
         std::size_t slices = 256; // for jobs that only free space; enough for a few files
@@ -122,7 +123,7 @@ public:
     }
 
     // Merges the small files that the flushes of short-lived processes have left, while the store is being opened.
-    Result<void> merge_small_files() {
+    Result<void> merge_small_files() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         constexpr std::size_t slices_max = 32; // then it only finishes its job, and the next opening continues
         if (job_) return {};
         for (std::size_t slice = 0; job_ || slice < slices_max; ++slice) {
@@ -137,6 +138,7 @@ public:
     // When nothing else is due: begins to merge runs if enough reads had to search more than one. Not while there is
     // more than one write to eight reads: writers need the processor, and will change the runs themselves. Returns
     // whether it began.
+    KVILT_REQUIRES(maintainer_lock)
     bool compact_for_reads()
         requires counts_reads<P>
     {
@@ -154,45 +156,49 @@ public:
     }
 
     // Verifies about `bytes` of new blocks, so that the first read need not. Returns whether there is more.
-    Result<bool> check_ahead(std::size_t bytes) { return state_.tables->check_ahead(bytes); }
+    Result<bool> check_ahead(std::size_t bytes) KVILT_REQUIRES(maintainer_lock) {
+        return state_.tables->check_ahead(bytes);
+    }
 
     // If nothing was written since the last flush, shrinks the spare segments of the log to an eighth of the size of
     // the tables.
-    void release_spare_segments() {
+    void release_spare_segments() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         state_.epochs.collect();
         release_spare_segments(std::unique_lock(state_.writer));
     }
 
     // The same for the worker, which calls it often. If a writer has the lock it does nothing: a store that is written
     // keeps its spare segments.
-    void try_release_spare_segments() {
+    void try_release_spare_segments() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         state_.epochs.collect();
         if (std::unique_lock lock(state_.writer, std::try_to_lock); lock) release_spare_segments(std::move(lock));
     }
 
     // Drops unfinished jobs and the files that they have written.
-    void abandon() noexcept {
+    void abandon() noexcept KVILT_REQUIRES(maintainer_lock) {
         flush_.reset();
         job_.reset();
     }
 
-    const auto& current() const { return *state_.tables->current(); }
+    const auto& current() const KVILT_REQUIRES(maintainer_lock) { return *state_.tables->current(); }
 
     // Whether to freeze the active memtable, because its range tombstones would free more space than a flush takes.
-    bool flush_frees_space() { return erased_ranges_.flush_frees_space(); }
+    bool flush_frees_space() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        return erased_ranges_.flush_frees_space();
+    }
 
 private:
     static constexpr std::size_t spare_bytes_least = 1 << 20;
 
     using Tables = typename TablesOf<P>::type;
 
-    bool compaction_overdue() const {
-        return state_.disk.manifest->state().most_runs_in_a_level() > 12; // where LevelDB stops writes
+    bool compaction_overdue() const KVILT_REQUIRES(maintainer_lock) {
+        return state_.manifest().state().most_runs_in_a_level() > 12; // where LevelDB stops writes
     }
 
     // An unreadable sector stops compaction just as a bad checksum does, but its error may also be transient. So it
     // counts as damage only once the runs have piled up. A full device stops writes by itself.
-    [[gnu::cold]] std::unexpected<Error> compaction_failed(Error error) {
+    [[gnu::cold]] std::unexpected<Error> compaction_failed(Error error) KVILT_REQUIRES(maintainer_lock) {
         constexpr std::uint64_t debt_memtables_max = 16;
         const std::uint64_t debt = state_.tables->debt_bytes(current()) / state_.options.memtable.bytes_max;
         if (error != Errc::full && debt >= debt_memtables_max) state_.health.note_damage(error);
@@ -200,11 +206,12 @@ private:
     }
 
     // The runs have changed: reads of the former ones no longer count.
-    void restart_read_count() noexcept {
+    void restart_read_count() noexcept KVILT_REQUIRES(maintainer_lock) {
         if constexpr (counts_reads<P>) reads_at_last_change_ = state_.epochs.reads();
     }
 
-    void release_spare_segments(std::unique_lock<typename State<P>::Mutex> lock) {
+    // `lock` holds the writer lock. The analysis cannot follow a lock that is passed as an argument.
+    void release_spare_segments(std::unique_lock<typename State<P>::WriterMutex> lock) KVILT_UNCHECKED {
         if (state_.log->active() != 0) return;
         state_.free_ready();
         state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_least, table_bytes() / 8));
@@ -213,7 +220,7 @@ private:
     }
 
     // Removes the files of which range tombstones hide every record, and the tombstones that hide nothing any more.
-    Result<void> drop_erased_files() {
+    Result<void> drop_erased_files() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         const RangeTombstonesPtr hiding = erased_ranges_.hiding();
         if (hiding == nullptr) return {};
         auto found = state_.tables->find_erased(current(), *hiding);
@@ -223,7 +230,7 @@ private:
                            nullptr);
     }
 
-    Result<void> compact_and_flush(bool everything) {
+    Result<void> compact_and_flush(bool everything) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         KVILT_TRY(compact_slice(slice_bytes, everything));
         return flush_all();
     }
@@ -253,12 +260,13 @@ private:
 
     // Stores the edit in the manifest, then applies it in memory. Allocates before the first step what the second one
     // needs. `flushed` is the memtable that was written to tables, or null.
-    Result<void> commit_edit(ManifestEdit edit, MemTableInstance<P>* flushed) {
+    Result<void> commit_edit(ManifestEdit edit, MemTableInstance<P>* flushed) KVILT_REQUIRES(maintainer_lock)
+        KVILT_EXCLUDES(writer_lock) {
         auto prepared = state_.tables->prepare(edit.tables);
         auto next = std::make_unique<SuperVersion<P>>();
         state_.prepare_to_free(flushed == nullptr ? std::vector<SegmentNumber>() : flushed->segments, 3);
         const std::vector<Sequence> hiding_nothing = edit.hiding_nothing;
-        auto recorded = state_.disk.manifest->append(std::move(edit));
+        auto recorded = state_.manifest().append(std::move(edit));
         if (!recorded) return state_.health.enter_read_only(std::move(recorded).error());
         install(std::move(prepared), std::move(next), flushed, hiding_nothing);
         state_.epochs.collect();
@@ -267,11 +275,12 @@ private:
 
     // Publishes a view with the edited tables and without the flushed memtable.
     void install(typename Tables::Prepared prepared, std::unique_ptr<SuperVersion<P>> next,
-                 MemTableInstance<P>* flushed, const std::vector<Sequence>& hiding_nothing) {
+                 MemTableInstance<P>* flushed, const std::vector<Sequence>& hiding_nothing)
+        KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         const auto* former = state_.tables->current();
         ReclaimEpoch former_birth_epoch = 0;
         {
-            const std::lock_guard lock(state_.writer);
+            const detail::MutexLock lock(state_.writer);
             *next = state_.current_view();
             former_birth_epoch = next->tables_birth_epoch;
             next->tables = state_.tables->install(std::move(prepared));
@@ -291,12 +300,12 @@ private:
 
     State<P>& state_;
     ErasedRanges<P> erased_ranges_{state_};
-    std::unique_ptr<typename Tables::template Flush<FlushSource<P>>> flush_{};
-    MemTableInstance<P>* flushing_ = nullptr; // the memtable that flush_ writes
-    std::unique_ptr<typename Tables::Job> job_{};
-    std::uint64_t reads_at_last_change_ = 0;
-    std::uint64_t reads_before_ = 0; // for compact_for_reads(), as the next one
-    Sequence written_before_ = 0;
+    std::unique_ptr<typename Tables::template Flush<FlushSource<P>>> flush_ KVILT_GUARDED_BY(maintainer_lock){};
+    MemTableInstance<P>* flushing_ KVILT_GUARDED_BY(maintainer_lock) = nullptr; // the memtable that flush_ writes
+    std::unique_ptr<typename Tables::Job> job_ KVILT_GUARDED_BY(maintainer_lock){};
+    std::uint64_t reads_at_last_change_ KVILT_GUARDED_BY(maintainer_lock) = 0;
+    std::uint64_t reads_before_ KVILT_GUARDED_BY(maintainer_lock) = 0; // for compact_for_reads(), as the next one
+    Sequence written_before_ KVILT_GUARDED_BY(maintainer_lock) = 0;
 };
 
 } // namespace kvilt::engine

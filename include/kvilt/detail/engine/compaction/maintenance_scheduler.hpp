@@ -64,7 +64,7 @@ public:
         timer_.reset();
         worker_.reset();
         if constexpr (P::tables) {
-            const std::lock_guard lock(state_.maintainer);
+            const detail::MutexLock lock(state_.maintainer);
             maintainer_.abandon();
         }
     }
@@ -74,7 +74,7 @@ public:
     // docs/decisions/0053-short-runs-continue-the-wal.md
     [[gnu::cold]] void catch_up() {
         if constexpr (P::on_disk) {
-            const std::lock_guard lock(state_.maintainer);
+            const detail::MutexLock lock(state_.maintainer);
             if (auto done = run_overdue_work(); !done) record_result(std::unexpected(std::move(done).error()));
         }
     }
@@ -90,13 +90,14 @@ public:
 
     // For a writer that found no room: returns when the oldest frozen memtable is flushed, by this thread or another
     // one.
+    KVILT_EXCLUDES(maintainer_lock, writer_lock)
     Result<void> wait_for_room()
         requires P::tables
     {
         if (state_.gate.wait_if_turned_away()) return {};
         note_stall();
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::memtables_full);
-        std::unique_lock lock(state_.maintainer, std::defer_lock);
+        detail::UniqueLock lock(state_.maintainer, std::defer_lock);
         {
             const typename WaiterCountingMutex<typename P::Threads>::Waiting waiting(state_.maintainer);
             while (!lock.try_lock()) {
@@ -116,10 +117,10 @@ public:
         if constexpr (P::durable) {
             note_stall();
             [[maybe_unused]] const Stall<P> stall(state_, StallCause::device_full);
-            const std::lock_guard lock(state_.maintainer);
+            const detail::MutexLock lock(state_.maintainer);
             bool scanned = false;
             {
-                const std::lock_guard writing(state_.writer);
+                const detail::MutexLock writing(state_.writer);
                 scanned = writer_.cleaner().has_scanned();
             }
             return scanned ? release_cleaned() : clean_all();
@@ -127,8 +128,9 @@ public:
         return {};
     }
 
-    // Cleans every segment. If the device gets full meanwhile, it frees what is cleaned so far and goes on. The caller
-    // holds the maintainer lock.
+    // Cleans every segment. If the device gets full meanwhile, it frees what is cleaned so far and goes on.
+    KVILT_REQUIRES(maintainer_lock)
+    KVILT_EXCLUDES(writer_lock)
     Result<void> clean_all()
         requires(!P::tables)
     {
@@ -137,20 +139,20 @@ public:
             Result<void> cleaned;
             std::size_t retired_bytes = 0;
             {
-                const std::lock_guard lock(state_.writer);
+                const detail::MutexLock lock(state_.writer);
                 cleaned = writer_.cleaner().clean_all(fresh);
                 retired_bytes = state_.retired_bytes.load();
             }
             if (!cleaned && cleaned.error() != Errc::full) return cleaned;
             if constexpr (P::durable) KVILT_TRY(release_cleaned(cleaned ? fresh : 0));
-            const std::lock_guard lock(state_.writer);
+            const detail::MutexLock lock(state_.writer);
             state_.free_ready();
             if (cleaned || state_.retired_bytes.load() >= retired_bytes) return cleaned; // else there is new room
         }
     }
 
-    // Call it after each commit, without the writer lock.
-    void after_commit(std::size_t bytes) {
+    // Call it after each commit.
+    void after_commit(std::size_t bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if constexpr (P::on_disk) {
             if (!due(bytes)) [[likely]]
                 return;
@@ -179,7 +181,7 @@ public:
 
     // The error of the last slice of maintenance, if it failed. The next slice tries again.
     std::optional<Error> last_error() const {
-        const std::lock_guard lock(error_mutex_);
+        const detail::MutexLock lock(error_mutex_);
         return last_error_;
     }
 
@@ -238,12 +240,15 @@ private:
         state_.disk.environment.clock->sleep_for(from_us(std::min(us, us_most)));
     }
 
+    // Uses the Writer without its lock, because no other thread has the engine yet.
+    KVILT_REQUIRES(maintainer_lock)
+    KVILT_UNCHECKED
     Result<void> run_overdue_work()
         requires P::tables
     {
         if (writer_.device_full()) return {}; // a flush would fail, and waste the rest of the active segment
         if constexpr (P::durable) {
-            if (writer_.memtable_full() || state_.log->fragmented()) { // no other thread has the engine yet
+            if (writer_.memtable_full() || state_.log->fragmented()) {
                 KVILT_TRY(writer_.freeze());
                 KVILT_TRY(maintainer_.flush_all());
                 maintainer_.release_spare_segments();
@@ -253,10 +258,12 @@ private:
         return maintainer_.merge_small_files();
     }
 
+    KVILT_REQUIRES(maintainer_lock)
+    KVILT_EXCLUDES(writer_lock)
     Result<void> run_overdue_work()
         requires(!P::tables)
     {
-        std::unique_lock lock(state_.writer);
+        detail::UniqueLock lock(state_.writer);
         Cleaner<P>& cleaner = writer_.cleaner();
         if (!cleaner.overdue()) return {};
         const SegmentNumber fresh = state_.log->next_number();
@@ -272,13 +279,13 @@ private:
     }
 
     // Does one bounded piece of the work that is due. Returns whether there is more.
-    Result<bool> slice(std::size_t bytes) {
-        const std::lock_guard lock(state_.maintainer);
+    Result<bool> slice(std::size_t bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+        const detail::MutexLock lock(state_.maintainer);
         state_.work_pending.store(false, std::memory_order_relaxed);
         if constexpr (P::tables) {
             if constexpr (P::ordered) find_empty_ranges();
             if (maintainer_.flush_frees_space()) {
-                const std::lock_guard writing(state_.writer);
+                const detail::MutexLock writing(state_.writer);
                 if (writer_.may_freeze()) KVILT_TRY(writer_.freeze());
             }
             if (maintainer_.flush_due()) {
@@ -291,7 +298,7 @@ private:
             return maintainer_.compact_slice(bytes);
         } else if constexpr (P::durable) {
             if (P::erases_ranges && state_.range_tombstones() != nullptr && !stopping_.load()) {
-                const std::lock_guard writing(state_.writer);
+                const detail::MutexLock writing(state_.writer);
                 if (writer_.cleaner().sweep_ranges(256)) return true; // writers wait some 50 us
             }
             // If nothing was cleaned, release() would only take the writer lock in vain.
@@ -300,7 +307,8 @@ private:
         return false;
     }
 
-    Result<void> release_cleaned(SegmentNumber copied_to = 0) {
+    Result<void> release_cleaned(SegmentNumber copied_to = 0) KVILT_REQUIRES(maintainer_lock)
+        KVILT_EXCLUDES(writer_lock) {
         [[maybe_unused]] TaskTimer<P> timer(state_, Task::cleaning);
         KVILT_TRY(writer_.cleaner().release(copied_to));
         timer.finish([] { return 0U; });
@@ -323,7 +331,7 @@ private:
 
     void record_result(const Result<bool>& result) {
         if constexpr (Monitored<P>) state_.monitor.note_background(state_, result ? nullptr : &result.error());
-        const std::lock_guard lock(error_mutex_);
+        const detail::MutexLock lock(error_mutex_);
         if (result)
             last_error_.reset();
         else
@@ -370,23 +378,23 @@ private:
 
     // When nothing is due: does work that would otherwise slow down readers, until there is a write or a call of
     // wake(). Next to a writer it would take the processor away from it. Returns whether something is due now.
-    bool run_idle_work(std::size_t calls_before) {
+    bool run_idle_work(std::size_t calls_before) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if constexpr (P::tables) {
             const std::size_t owed_before = owed_bytes_.load(std::memory_order_relaxed);
             {
-                const std::lock_guard lock(state_.maintainer);
+                const detail::MutexLock lock(state_.maintainer);
                 maintainer_.try_release_spare_segments();
             }
             for (Result<bool> more = true; more && *more;) {
                 while (state_.maintainer.has_waiters()) ::sched_yield();
                 if (stopping_.load() || wake_calls_.load() != calls_before) return false;
                 if (owed_bytes_.load(std::memory_order_relaxed) != owed_before) return false;
-                const std::lock_guard lock(state_.maintainer);
+                const detail::MutexLock lock(state_.maintainer);
                 more = maintainer_.check_ahead(check_slice_bytes);
                 if (!more) record_result(more);
             }
             state_.epochs.collect(); // frees what was still being read when the last jobs replaced it
-            const std::lock_guard lock(state_.maintainer);
+            const detail::MutexLock lock(state_.maintainer);
             return reads_between_checks_ != 0 && maintainer_.compact_for_reads();
         }
         return false;
@@ -409,8 +417,8 @@ private:
     Count owed_us_{0};
     mutable Count wake_calls_{0}; // of wake()
     typename P::Threads::template Atomic<bool> stopping_{false};
-    [[no_unique_address]] mutable typename P::Threads::Mutex error_mutex_{};
-    std::optional<Error> last_error_{};
+    [[no_unique_address]] mutable detail::CheckedMutex<typename P::Threads::Mutex> error_mutex_{};
+    std::optional<Error> last_error_ KVILT_GUARDED_BY(error_mutex_){};
 };
 
 } // namespace kvilt::engine

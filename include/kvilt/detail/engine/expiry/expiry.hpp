@@ -85,9 +85,9 @@ public:
             const detail::MutexLock lock(state_.maintainer);
             if (enabled()) return {};
             KVILT_TRY(clock().create_file(*state_.disk.environment.files, state_.disk.directory));
-            ManifestState next = state_.disk.manifest->state();
+            ManifestState next = state_.manifest().state();
             next.formats.emplace_back(expiry_format, "1");
-            KVILT_TRY(state_.disk.manifest->rewrite(std::move(next)));
+            KVILT_TRY(state_.manifest().rewrite(std::move(next)));
             state_.options.formats.emplace_back(expiry_format, "1");
             clock().start();
         }

@@ -12,7 +12,7 @@
 namespace kvilt::engine {
 
 // Tracks when a quarter of each full segment will have expired, and scans the segment at that time. Each record is
-// therefore scanned only a few times, no matter how widely the deadlines vary. The caller holds the writer lock.
+// therefore scanned only a few times, no matter how widely the deadlines vary.
 template <class P>
     requires(!P::tables)
 class ExpirySweeper {
@@ -20,7 +20,7 @@ public:
     ExpirySweeper(State<P>& state, Cleaner<P>& cleaner) : state_(state), cleaner_(cleaner) {}
 
     // Scans roughly `bytes` of the segments that are due. Returns true if more may remain. Throws std::bad_alloc.
-    bool sweep(std::size_t bytes) {
+    bool sweep(std::size_t bytes) KVILT_REQUIRES(writer_lock) {
         for (std::size_t seen = 0; seen < bytes;) {
             if (cursor_.number == 0 && !choose_segment()) return false;
             if (LogRecord* const record = state_.log->next(cursor_)) {
@@ -34,7 +34,7 @@ public:
     }
 
     // Returns the total size of the records dropped since the last call.
-    std::size_t take_dropped_bytes() noexcept { return std::exchange(dropped_bytes_, 0); }
+    std::size_t take_dropped_bytes() noexcept KVILT_REQUIRES(writer_lock) { return std::exchange(dropped_bytes_, 0); }
 
 private:
     struct Segment {
@@ -47,7 +47,7 @@ private:
 
     // Selects the next segment that is due or has never been scanned. Segments up to `stale_until` are skipped, because
     // an expired record in them may hide a version in a later segment. `numbers` and `known_` are both sorted.
-    bool choose_segment() {
+    bool choose_segment() KVILT_REQUIRES(writer_lock) {
         const std::vector<SegmentNumber> numbers = state_.log->segments();
         erase_where(known_, [&](const Segment& one) {
             return !std::binary_search(numbers.begin(), numbers.end(), one.number);
@@ -68,7 +68,7 @@ private:
         return false;
     }
 
-    void visit(LogRecord& record) {
+    void visit(LogRecord& record) KVILT_REQUIRES(writer_lock) {
         const Deadline deadline = DeadlineStamp::read(record.cell());
         const bool expired = deadline <= now_;
         summary_.add(expired ? no_deadline : deadline, record.bytes());
@@ -78,7 +78,7 @@ private:
         dropped_bytes_ += live_bytes - state_.live_bytes;
     }
 
-    void finish_segment() noexcept {
+    void finish_segment() noexcept KVILT_REQUIRES(writer_lock) {
         const Deadline quarter = summary_.deadlines().quarter;
         const Deadline last = summary_.last();
         Segment done{cursor_.number, quarter != 0 ? quarter : last != 0 ? last : no_deadline, now_};
@@ -95,13 +95,13 @@ private:
 
     State<P>& state_;
     Cleaner<P>& cleaner_;
-    std::vector<Segment> known_{};
-    LogCursor cursor_{}; // position in the current segment; segment 0 means none
-    Deadline now_ = 0;   // the time when the current segment's scan began
+    std::vector<Segment> known_ KVILT_GUARDED_BY(writer_lock){};
+    LogCursor cursor_ KVILT_GUARDED_BY(writer_lock){}; // position in the current segment; segment 0 means none
+    Deadline now_ = 0;                                 // the time when the current segment's scan began
     Deadline swept_until_ = 0;
     DeadlineSummary summary_{};
     bool blocked_ = false;
-    std::size_t dropped_bytes_ = 0;
+    std::size_t dropped_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;
 };
 
 } // namespace kvilt::engine

@@ -37,7 +37,6 @@ public:
     Cleaner(State<P>&, VersionChains<P>&) {}
 };
 
-// The caller holds the writer lock unless a function says otherwise.
 template <class P>
     requires(!P::tables)
 class Cleaner<P> {
@@ -46,7 +45,7 @@ public:
 
     // Does any cleaning that is due, then makes room for a frame with a body of `body_bytes`. If `grows` is set, the
     // frame must fit in the memory budget.
-    [[gnu::always_inline]] Result<void> make_room(std::size_t body_bytes, bool grows) {
+    [[gnu::always_inline]] Result<void> make_room(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
         appended_bytes_ += body_bytes;
         if (appended_bytes_ < check_bytes && fits(body_bytes)) [[likely]]
             return {};
@@ -56,7 +55,7 @@ public:
     // Scans at least `bytes` of the oldest segments, never including the active one. Verification is only trusted for
     // the duration of one call, because the next call may come days later. The call therefore scans everything that it
     // has verified, even if that exceeds `bytes`.
-    Result<void> step(std::size_t bytes) {
+    Result<void> step(std::size_t bytes) KVILT_REQUIRES(writer_lock) {
         std::size_t scanned = 0;
         for (std::uint32_t verified_end = 0; scanned < bytes || cursor_.offset < verified_end;) {
             if (cursor_.number == 0 && !choose_victim()) return {};
@@ -81,8 +80,9 @@ public:
 
     // Frees the segments that have been scanned (invariant 4). If a step fails, all of them wait for the next call.
     // Otherwise recovery could restore an old segment without the tombstones of a newer one, and erased keys would
-    // reappear. The copies are known to be in segment `copied_to` or later. The caller holds the maintainer lock but
-    // not the writer lock.
+    // reappear. The copies are known to be in segment `copied_to` or later.
+    KVILT_REQUIRES(maintainer_lock)
+    KVILT_EXCLUDES(writer_lock)
     Result<void> release(SegmentNumber copied_to = 0)
         requires P::durable
     {
@@ -105,9 +105,9 @@ public:
         KVILT_TRY(state_.sync_log(copied_to));
         if (state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
         state_.prepare_to_free(numbers);
-        auto edited = state_.disk.manifest->append({.sequence = settled, .sealed = sealed, .freed = numbers});
+        auto edited = state_.manifest().append({.sequence = settled, .sealed = sealed, .freed = numbers});
         if (!edited) {
-            if (!state_.disk.manifest->broken()) return edited; // the device is full, and nothing was written
+            if (!state_.manifest().broken()) return edited; // the device is full, and nothing was written
             return state_.health.enter_read_only(std::move(edited).error());
         }
         {
@@ -122,14 +122,14 @@ public:
 
     // Removes a published tombstone from the index, where it is equivalent to no entry. It stays in the log until all
     // older segments have been freed.
-    [[gnu::noinline]] void drop_tombstone(LogRecord& tombstone) noexcept {
+    [[gnu::noinline]] void drop_tombstone(LogRecord& tombstone) noexcept KVILT_REQUIRES(writer_lock) {
         if (is_newest(tombstone)) // otherwise the same batch rewrote the key
             state_.active->index.erase(&tombstone);
     }
 
     // Removes an expired record from the index. Returns false if it must stay because a snapshot needs an older
     // version.
-    bool drop_expired(LogRecord& record) noexcept {
+    bool drop_expired(LogRecord& record) noexcept KVILT_REQUIRES(writer_lock) {
         if (!is_newest(record)) return true;
         if (record.older() != nullptr) chains_.prune(record);
         if (record.older() != nullptr) return false;
@@ -138,11 +138,11 @@ public:
         return true;
     }
 
-    bool is_newest(const LogRecord& record) const { return peek(record.key()) == &record; }
+    bool is_newest(const LogRecord& record) const KVILT_REQUIRES(writer_lock) { return peek(record.key()) == &record; }
 
     // Cleans every segment before `fresh`, which moves all live records to `fresh` or later. If `fresh` is 0, it starts
     // a new segment and stores its number there. After Errc::full, call release() and then call this again.
-    Result<void> clean_all(SegmentNumber& fresh) {
+    Result<void> clean_all(SegmentNumber& fresh) KVILT_REQUIRES(writer_lock) {
         if (fresh == 0) {
             sweep_ranges(~std::size_t{0});
             KVILT_TRY(rotate(1));
@@ -154,14 +154,14 @@ public:
 
     // Returns true if a freshly recovered log is mostly garbage. This allows much less slack than a running store does,
     // because every open has to read the whole log.
-    bool overdue() {
+    bool overdue() KVILT_REQUIRES(writer_lock) {
         sweep_ranges(~std::size_t{0});
         return sizes_.log_bytes() > 2 * state_.live_bytes + 4 * sizes_.first_segment_bytes();
     }
 
     // Cleans segments before `fresh` until the log is well below the overdue() threshold. Returns true if it paused
     // early so that the caller can release() the cleaned segments before more copies are made.
-    Result<bool> clean_overdue(SegmentNumber fresh) {
+    Result<bool> clean_overdue(SegmentNumber fresh) KVILT_REQUIRES(writer_lock) {
         while (cursor_.number != 0 || sizes_.log_bytes() > state_.live_bytes + state_.live_bytes / 2) {
             if ((cursor_.number == 0 && !choose_victim()) || cursor_.number >= fresh) break;
             KVILT_TRY(step(1));
@@ -171,21 +171,23 @@ public:
     }
 
     // See RangeSweeper::sweep().
-    bool sweep_ranges(std::size_t records) { return sweeper_.sweep(records); }
+    bool sweep_ranges(std::size_t records) KVILT_REQUIRES(writer_lock) { return sweeper_.sweep(records); }
 
-    bool has_scanned() const noexcept { return !scanned_.empty(); }
+    bool has_scanned() const noexcept KVILT_REQUIRES(writer_lock) { return !scanned_.empty(); }
 
     // Handles a write that failed with `error`. Returns false if a retry may succeed, either after release() or, for an
     // erase, after clean_all(). Otherwise returns the error.
-    [[gnu::noinline, gnu::cold]] Result<bool> handle_no_room(Error error, bool grows) {
+    [[gnu::noinline, gnu::cold]] Result<bool> handle_no_room(Error error, bool grows) KVILT_REQUIRES(writer_lock) {
         if (P::durable && error == Errc::full && (has_scanned() || (!grows && can_reclaim()))) return false;
         return std::unexpected(std::move(error));
     }
 
 private:
-    bool can_reclaim() noexcept { return order_.can_reclaim(state_.published.load(), *state_.log); }
+    bool can_reclaim() noexcept KVILT_REQUIRES(writer_lock) {
+        return order_.can_reclaim(state_.published.load(), *state_.log);
+    }
 
-    [[gnu::noinline]] Result<void> clean_and_make_room(std::size_t body_bytes, bool grows) {
+    [[gnu::noinline]] Result<void> clean_and_make_room(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
         if (appended_bytes_ >= check_bytes) {
             sweep_ranges(512);
             const std::size_t bytes = std::exchange(appended_bytes_, 0);
@@ -209,7 +211,7 @@ private:
 
     // Lets the first write append to the segment that recovery reopened. As with a new segment, the full reserve must
     // be in place first.
-    bool continue_reopened(std::size_t body_bytes) {
+    bool continue_reopened(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
         const std::size_t whole = sizes_.reserve_bytes();
         if (!state_.reserved_space.reserve(whole, state_.disk, *state_.log)) return false;
@@ -224,7 +226,7 @@ private:
 
     // Evicts records until there is room for another segment. Two passes over the log are enough, because the first
     // clears every reference bit. Segments that readers can still see are freed later.
-    Result<void> evict(std::size_t body_bytes) {
+    Result<void> evict(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         state_.free_ready();
         const std::size_t budget = state_.options.memtable.bytes_max;
         const std::size_t wanted =
@@ -240,14 +242,15 @@ private:
 
     // A frame that is large relative to the store gets a segment of its own, so that the cleaner can avoid copying it
     // (see stays_in_place()). On a full device, the active segment accepts only frames that do not grow the data.
-    bool fits(std::size_t body_bytes, bool grows = true) const noexcept {
+    bool fits(std::size_t body_bytes, bool grows = true) const noexcept KVILT_REQUIRES(writer_lock) {
         return (body_bytes <= frame_bytes_max_ || (device_full_ && !grows)) && state_.log->room() >= body_bytes;
     }
 
 public:
     // Starts a segment with room for `body_bytes`. If the previous segment is empty it is freed here, because the
     // cleaner would never select it.
-    Result<void> rotate(std::size_t body_bytes, ReservedSpaceUse use = ReservedSpaceUse::copies) {
+    Result<void> rotate(std::size_t body_bytes, ReservedSpaceUse use = ReservedSpaceUse::copies)
+        KVILT_REQUIRES(writer_lock) {
         state_.epochs.collect(); // memory that the index has retired counts as used until collected
         state_.free_ready();     // needed here too, because writers may never rotate
         const auto used = state_.log->segments();
@@ -264,13 +267,13 @@ public:
     }
 
 private:
-    Result<void> begin_segment(std::size_t body_bytes, std::size_t segment_bytes) {
+    Result<void> begin_segment(std::size_t body_bytes, std::size_t segment_bytes) KVILT_REQUIRES(writer_lock) {
         state_.log->limit_segment_bytes(body_bytes > sizes_.small_bytes_max() ? body_bytes : segment_bytes);
         return state_.log->rotate(body_bytes);
     }
 
     // Starts a segment. Only operations that free space may draw on the reserve.
-    Result<void> begin_segment_with_reserve(std::size_t body_bytes, ReservedSpaceUse use) {
+    Result<void> begin_segment_with_reserve(std::size_t body_bytes, ReservedSpaceUse use) KVILT_REQUIRES(writer_lock) {
         if (use == ReservedSpaceUse::puts || reserve_bytes_ == 0) {
             const std::size_t whole = sizes_.reserve_bytes();
             if (auto kept = state_.reserved_space.reserve(whole, state_.disk, *state_.log))
@@ -294,7 +297,7 @@ private:
         return begin_segment(body_bytes, sizes_.reserve_bytes() / 8);
     }
 
-    bool choose_victim() {
+    bool choose_victim() KVILT_REQUIRES(writer_lock) {
         while (const SegmentNumber number = order_.next(*state_.log)) {
             cursor_ = {.number = number};
             if (!stays_in_place()) return true;
@@ -307,7 +310,7 @@ private:
     // Returns true if the victim consists of a few large records, all of them live. Copying it would cost as much as
     // the original write and gain nothing, so it stays in place. CleaningOrder relies on such a segment containing no
     // hidden records.
-    bool stays_in_place() {
+    bool stays_in_place() KVILT_REQUIRES(writer_lock) {
         const std::size_t records_max =
             P::evicting ? 1 : state_.log->used_bytes(cursor_.number) / sizes_.large_bytes_min();
         std::size_t records = 0;
@@ -318,7 +321,7 @@ private:
         return records != 0;
     }
 
-    void finish_victim() {
+    void finish_victim() KVILT_REQUIRES(writer_lock) {
         reserve_for_free();
         const SegmentNumber number = std::exchange(cursor_, {}).number;
         order_.mark_cleaned(number);
@@ -328,7 +331,7 @@ private:
 
     // Preallocates so that schedule_free() cannot fail. A segment that was never freed would reappear during recovery,
     // without the tombstones from later segments.
-    void reserve_for_free() {
+    void reserve_for_free() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable)
             scanned_.reserve(scanned_.size() + 1);
         else
@@ -336,7 +339,7 @@ private:
     }
 
     // Frees a segment whose live records have been copied, as soon as it is safe to do so.
-    void schedule_free(SegmentNumber number) {
+    void schedule_free(SegmentNumber number) KVILT_REQUIRES(writer_lock) {
         state_.retired_bytes.fetch_add(state_.log->capacity_bytes(number));
         if constexpr (P::durable) {
             scanned_.push_back(number);
@@ -350,7 +353,7 @@ private:
 
     // Verifies the frames that cover the next `bytes` of the victim, and returns the end of the last one. An error can
     // leave the cursor in the middle of a frame, in which case verification restarts from its previous starting point.
-    Result<std::uint32_t> verify_ahead(std::size_t bytes) {
+    Result<std::uint32_t> verify_ahead(std::size_t bytes) KVILT_REQUIRES(writer_lock) {
         constexpr std::size_t bytes_max = 64_KiB; // small enough to stay in the CPU cache until it is scanned
         if (cursor_.offset == cursor_.frame_end) verified_from_ = cursor_.offset;
         auto end =
@@ -361,7 +364,7 @@ private:
 
     // Scans `bytes` of the victim, or until the slice is full, and copies the live records. Returns the number of bytes
     // scanned, which is 0 at the end of the segment. If the copy fails, the next call rescans the same records.
-    Result<std::size_t> scan_slice(std::size_t bytes, std::uint32_t verified_end) {
+    Result<std::size_t> scan_slice(std::size_t bytes, std::uint32_t verified_end) KVILT_REQUIRES(writer_lock) {
         LogCursor cursor = cursor_;
         std::array<LogRecord*, slice_records> moves;
         std::size_t move_count = 0;
@@ -385,7 +388,7 @@ private:
 
     // Prefetches the index entries that check_live() will need next. Returns the number of records covered (at least
     // 1).
-    std::size_t prefetch_next(LogCursor ahead) const {
+    std::size_t prefetch_next(LogCursor ahead) const KVILT_REQUIRES(writer_lock) {
         std::array<Bytes, interleaved_lookups_max> keys;
         std::size_t count = 0;
         for (const LogRecord* record; count < keys.size() && (record = state_.log->next(ahead)) != nullptr;)
@@ -396,7 +399,7 @@ private:
 
     // Returns true if `record` is the newest version of a live key, and so must be copied. If it is an older version
     // that a snapshot needs, moves it to the heap. Throws std::bad_alloc.
-    bool check_live(LogRecord* record) {
+    bool check_live(LogRecord* record) KVILT_REQUIRES(writer_lock) {
         if (sweeper_.takes(*record)) return sweeper_.needs(*record, cursor_.number);
         LogRecord* const head = peek(record->key());
         if (head == record) return check_newest(head);
@@ -404,7 +407,7 @@ private:
         return false;
     }
 
-    bool check_newest(LogRecord* head) {
+    bool check_newest(LogRecord* head) KVILT_REQUIRES(writer_lock) {
         if (sweeper_.drop_hidden(*head)) return false;
         if (head->older() != nullptr) chains_.prune(*head);
         if (state_.snapshots.hides(*head)) {
@@ -424,14 +427,14 @@ private:
         return true;
     }
 
-    LogRecord* peek(Bytes key) const {
+    LogRecord* peek(Bytes key) const KVILT_REQUIRES(writer_lock) {
         if constexpr (P::evicting)
             return state_.active->index.peek(key);
         else
             return state_.active->index.find(key);
     }
 
-    Result<void> copy_live(std::span<LogRecord* const> moves, std::size_t body_bytes) {
+    Result<void> copy_live(std::span<LogRecord* const> moves, std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if (moves.empty()) return {};
         if (!fits(body_bytes, false)) KVILT_TRY(rotate(body_bytes));
         char* const body = state_.log->begin(body_bytes);
@@ -455,15 +458,16 @@ private:
     VersionChains<P>& chains_;
     CleaningSizes<P> sizes_{state_};
     [[no_unique_address]] RangeSweeper<P> sweeper_{state_, chains_};
-    std::size_t appended_bytes_ = 0;  // since the last check against sizes_.limit()
-    LogCursor cursor_{};              // position in the victim; segment 0 means none
-    std::uint32_t verified_from_ = 0; // the start of a frame at or before cursor_
-    CleaningOrder order_{};
-    SegmentNumber last_begun_ = 0; // the segment started by the last rotate()
-    std::vector<SegmentNumber> scanned_{};
-    std::size_t frame_bytes_max_ = 0; // largest frame that the active segment accepts
-    bool device_full_ = false;        // set until a put can start a segment again
-    std::size_t reserve_bytes_ = 0;   // reserve that puts must leave; 0 if it has not been allocated since open
+    std::size_t appended_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;  // since the last check against sizes_.limit()
+    LogCursor cursor_ KVILT_GUARDED_BY(writer_lock){};              // position in the victim; segment 0 means none
+    std::uint32_t verified_from_ KVILT_GUARDED_BY(writer_lock) = 0; // the start of a frame at or before cursor_
+    CleaningOrder order_ KVILT_GUARDED_BY(writer_lock){};
+    SegmentNumber last_begun_ KVILT_GUARDED_BY(writer_lock) = 0; // the segment started by the last rotate()
+    std::vector<SegmentNumber> scanned_ KVILT_GUARDED_BY(writer_lock){};
+    std::size_t frame_bytes_max_ KVILT_GUARDED_BY(writer_lock) = 0; // largest frame that the active segment accepts
+    bool device_full_ KVILT_GUARDED_BY(writer_lock) = false;        // set until a put can start a segment again
+    // Reserve that puts must leave; 0 if it has not been allocated since open.
+    std::size_t reserve_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;
 };
 
 } // namespace kvilt::engine

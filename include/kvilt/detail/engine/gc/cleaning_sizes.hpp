@@ -8,7 +8,6 @@
 
 namespace kvilt::engine {
 
-// The caller holds the writer lock.
 template <class P>
 class CleaningSizes {
 public:
@@ -29,18 +28,18 @@ public:
 
     // Excludes cleaned segments that are about to be freed. Counting them would only make the cleaner move the same
     // records again.
-    std::size_t used_bytes() const {
+    std::size_t used_bytes() const KVILT_REQUIRES(writer_lock) {
         const std::size_t bytes = state_.log->memory_bytes() + state_.active->index.bytes_used();
         return P::evicting ? bytes : bytes - state_.retired_bytes.load(std::memory_order_relaxed);
     }
     // The size of the log, excluding the unused part of the active segment and segments that are about to be freed.
-    std::size_t log_bytes() const {
+    std::size_t log_bytes() const KVILT_REQUIRES(writer_lock) {
         return state_.log->memory_bytes() - state_.log->room() - state_.retired_bytes.load(std::memory_order_relaxed);
     }
-    bool over(std::size_t bytes) const { return used_bytes() > bytes; }
+    bool over(std::size_t bytes) const KVILT_REQUIRES(writer_lock) { return used_bytes() > bytes; }
 
     // The size at which cleaning starts. It is below twice the live bytes, to leave room for segments that are in use.
-    std::size_t limit() const noexcept {
+    std::size_t limit() const noexcept KVILT_REQUIRES(writer_lock) {
         if constexpr (P::evicting)
             return state_.options.memtable.bytes_max / 16 * 14;
         else {
@@ -51,7 +50,7 @@ public:
 
     // If the device is slower than the writers, cleaned segments pile up. This sets the flag that makes writers help to
     // free them before the log reaches twice the live bytes.
-    void update_freeing_lags() {
+    void update_freeing_lags() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable) {
             const std::size_t live = state_.live_bytes;
             const std::size_t leaving = state_.retired_bytes.load(std::memory_order_relaxed);
@@ -62,10 +61,12 @@ public:
     }
 
     // Scanning four bytes for each byte appended keeps up as long as no more than three quarters of the log is live.
-    std::size_t bytes_to_scan(std::size_t appended) const { return appended * (over(limit() + limit() / 8) ? 16 : 4); }
+    std::size_t bytes_to_scan(std::size_t appended) const KVILT_REQUIRES(writer_lock) {
+        return appended * (over(limit() + limit() / 8) ? 16 : 4);
+    }
 
     // Live data may use half of the budget, because the log can grow to twice that size before it is cleaned.
-    Result<void> check_budget() const {
+    Result<void> check_budget() const KVILT_REQUIRES(writer_lock) {
         const std::size_t budget = state_.options.memory_bytes_max;
         const std::size_t used = 2 * state_.live_bytes + state_.active->index.bytes_used() + state_.copies.bytes();
         if (budget == 0 || used <= budget) return {};
@@ -75,18 +76,20 @@ public:
     }
 
     // Segments are limited to a sixteenth of the live data, because up to one whole segment may be unused space.
-    std::size_t segment_bytes() const noexcept {
+    std::size_t segment_bytes() const noexcept KVILT_REQUIRES(writer_lock) {
         if constexpr (P::evicting)
             return state_.options.memtable.bytes_max / 16;
         else
             return std::max(base_segment_bytes(), state_.live_bytes / 16);
     }
 
-    std::size_t small_bytes_max() const noexcept { return std::max(large_bytes_min() - 1, state_.live_bytes / 64); }
+    std::size_t small_bytes_max() const noexcept KVILT_REQUIRES(writer_lock) {
+        return std::max(large_bytes_min() - 1, state_.live_bytes / 64);
+    }
 
     // The reserve is twice the segment size, which is enough to copy a segment even after erases have used a quarter of
     // it. A young store needs less, because its next segment is at most twice as large as its largest so far.
-    std::size_t reserve_bytes() const {
+    std::size_t reserve_bytes() const KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable) {
             if (state_.options.log.spare_bytes_max == 0) return 0;
             std::size_t largest = first_segment_bytes() / 2;
@@ -105,9 +108,10 @@ private:
 // Returns the segments in `kept` that the manifest does not list yet. Once they are listed, the manifest no longer has
 // to remember each freed segment number after them.
 template <class P>
-std::vector<SealedSegment> unlisted_segments(const State<P>& state, const std::vector<SegmentNumber>& kept) {
+std::vector<SealedSegment> unlisted_segments(const State<P>& state, const std::vector<SegmentNumber>& kept)
+    KVILT_REQUIRES(maintainer_lock, writer_lock) {
     std::vector<SealedSegment> found;
-    const auto& listed = state.disk.manifest->state().log.sealed;
+    const auto& listed = state.manifest().state().log.sealed;
     for (const SegmentNumber number : kept)
         if (std::none_of(listed.begin(), listed.end(), [&](const auto& one) { return one.number == number; }))
             found.push_back({number, static_cast<std::uint32_t>(state.log->used_bytes(number))});

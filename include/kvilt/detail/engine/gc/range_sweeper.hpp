@@ -34,7 +34,7 @@ public:
     static constexpr bool needs(const LogRecord&, SegmentNumber) noexcept { return false; }
 };
 
-// Sweeps range tombstones oldest first, each one once no snapshot predates it. The caller holds the writer lock.
+// Sweeps range tombstones oldest first, each one once no snapshot predates it.
 template <class P>
     requires(P::erases_ranges && !P::tables)
 class RangeSweeper<P> {
@@ -42,14 +42,14 @@ public:
     RangeSweeper(State<P>& state, VersionChains<P>& chains) noexcept : state_(state), chains_(chains) {}
 
     // Examines roughly `records` records. Returns true if more work is ready. Throws std::bad_alloc.
-    bool sweep(std::size_t records) {
+    bool sweep(std::size_t records) KVILT_REQUIRES(writer_lock) {
         for (; due(); records -= std::min(records, sweep_step())) // sweep_step() returns at least 1
             if (records == 0) return true;
         return false;
     }
 
     // Removes `head` from the index if a range tombstone hides it from every reader. Called by the cleaner.
-    bool drop_hidden(LogRecord& head) noexcept {
+    bool drop_hidden(LogRecord& head) noexcept KVILT_REQUIRES(writer_lock) {
         const RangeTombstonesPtr* const erased = state_.range_tombstones();
         if (erased == nullptr || !(*erased)->hides(head.key(), head.sequence(), state_.snapshots.oldest()))
             return false;
@@ -64,7 +64,7 @@ public:
     // Tells the cleaner whether to copy a range tombstone that it found in `segment`. Recovery needs the tombstone for
     // as long as any record that it covers remains in the log. The cleaner stops copying such records once they
     // leave the index, so the tombstone is obsolete when the cleaner has passed SweptTombstone::until.
-    bool needs(const LogRecord& tombstone, SegmentNumber segment) noexcept {
+    bool needs(const LogRecord& tombstone, SegmentNumber segment) noexcept KVILT_REQUIRES(writer_lock) {
         if (!P::durable) return false;
         if (const RangeTombstonesPtr* const erased = state_.range_tombstones())
             for (const RangeTombstone& one : (*erased)->elements())
@@ -79,16 +79,18 @@ public:
     }
 
 private:
-    const RangeTombstone& oldest() const noexcept { return (*state_.range_tombstones())->elements().front(); }
+    const RangeTombstone& oldest() const noexcept KVILT_REQUIRES(writer_lock) {
+        return (*state_.range_tombstones())->elements().front();
+    }
 
-    bool due() const {
+    bool due() const KVILT_REQUIRES(writer_lock) {
         if (state_.range_tombstones() == nullptr) return false;
         const Sequence first_reader = state_.snapshots.oldest();
         return first_reader >= oldest().sequence && first_reader > blocked_until_;
     }
 
     // Sweeps the next group of keys in the oldest tombstone's range. Returns the number of keys plus one.
-    std::size_t sweep_step() {
+    std::size_t sweep_step() KVILT_REQUIRES(writer_lock) {
         const RangeTombstone& tombstone = oldest();
         std::array<LogRecord*, 64> heads;
         std::size_t count = 0;
@@ -108,20 +110,20 @@ private:
     }
 
     // A reader at a snapshot newer than the tombstone may still be positioned on an older version in the chain.
-    void visit(LogRecord& head, Sequence erased) noexcept {
+    void visit(LogRecord& head, Sequence erased) noexcept KVILT_REQUIRES(writer_lock) {
         if (head.older() != nullptr) chains_.prune(head);
         for (const LogRecord* older = head.older(); older != nullptr; older = older->older())
             blocked_ = blocked_ || older->sequence() < erased;
         if (head.sequence() < erased && head.older() == nullptr) drop(head);
     }
 
-    void drop(LogRecord& head) noexcept {
+    void drop(LogRecord& head) noexcept KVILT_REQUIRES(writer_lock) {
         state_.live_bytes -= State<P>::weight(head);
         state_.active->index.erase(&head);
     }
 
     // Retires the tombstone. If old versions remain, it is swept again after the current snapshots have been released.
-    void finish(Sequence sequence) {
+    void finish(Sequence sequence) KVILT_REQUIRES(writer_lock) {
         blocked_until_ = std::exchange(blocked_, false) ? state_.published.load() : 0;
         if (blocked_until_ != 0) return;
         const auto& all = (*state_.range_tombstones())->elements();
@@ -135,11 +137,12 @@ private:
 
     State<P>& state_;
     VersionChains<P>& chains_;
-    std::string next_{}; // the key at which to resume
-    bool begun_ = false;
-    bool blocked_ = false;
-    Sequence blocked_until_ = 0;          // snapshots up to this sequence may need old versions in the range
-    std::vector<SweptTombstone> swept_{}; // swept, but possibly still in the log
+    std::string next_ KVILT_GUARDED_BY(writer_lock){}; // the key at which to resume
+    bool begun_ KVILT_GUARDED_BY(writer_lock) = false;
+    bool blocked_ KVILT_GUARDED_BY(writer_lock) = false;
+    // Snapshots up to this sequence may need old versions in the range.
+    Sequence blocked_until_ KVILT_GUARDED_BY(writer_lock) = 0;
+    std::vector<SweptTombstone> swept_ KVILT_GUARDED_BY(writer_lock){}; // swept, but possibly still in the log
 };
 
 } // namespace kvilt::engine

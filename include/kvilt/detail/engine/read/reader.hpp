@@ -20,10 +20,13 @@ public:
 
     explicit Reader(const State<P>& state) : state_(state) {}
 
+    // The three lookups below are unchecked because they load State::active without the writer lock. They do so only in
+    // log-only stores, where the pointer never changes.
+
     // Calls `use(const Record&)` with the newest record of `key` at or below `at`, which may be a tombstone. Returns
     // false if there is no such record.
     template <class Use>
-    Result<bool> find(const Pin& pin, Bytes key, Sequence at, Use&& use) const {
+    Result<bool> find(const Pin& pin, Bytes key, Sequence at, Use&& use) const KVILT_UNCHECKED {
         if constexpr (!P::tables) {
             const RangeTombstonesPtr* const erased = range_tombstones();
             const LogRecord* head = state_.active->index.find(key);
@@ -38,7 +41,7 @@ public:
 
     // Like find(), but for the newest published record.
     template <class Use>
-    Result<bool> find_newest(const Pin& pin, Bytes key, Use&& use) const {
+    Result<bool> find_newest(const Pin& pin, Bytes key, Use&& use) const KVILT_UNCHECKED {
         if constexpr (!P::tables) {
             const RangeTombstonesPtr* const erased = range_tombstones();
             const LogRecord* record = newest_in(*state_.active, key);
@@ -53,7 +56,7 @@ public:
     // Like find_newest(), but for up to interleaved_lookups_max keys, with overlapping cache misses. Calls use(n,
     // record) in order for each keys[n] that has a record.
     template <class Use>
-    Result<void> find_newest_of(const Pin& pin, std::span<const Bytes> keys, Use&& use) const {
+    Result<void> find_newest_of(const Pin& pin, std::span<const Bytes> keys, Use&& use) const KVILT_UNCHECKED {
         assert(keys.size() <= interleaved_lookups_max);
         Heads heads{};
         if constexpr (!P::tables) {

@@ -29,7 +29,7 @@ public:
         // The frame size is not known until the lookup, and the new cell may point to bytes that are valid only during
         // it. The prepare step therefore does all the work, and the other two steps just report its outcome.
         Outcome outcome;
-        const auto attempt = [&]() __attribute__((always_inline)) -> Result<bool> {
+        const auto attempt = [&]() __attribute__((always_inline)) KVILT_REQUIRES(writer_lock) -> Result<bool> {
             outcome = {};
             KVILT_TRY(needs_current() ? read_and_append(key, decide, outcome) : append(key, nullptr, decide, outcome));
             return !outcome.blocked;
@@ -55,11 +55,13 @@ private:
     };
 
     template <class Decide>
-    Result<void> read_and_append(Bytes key, Decide& decide, Outcome& outcome) {
+    Result<void> read_and_append(Bytes key, Decide& decide, Outcome& outcome) KVILT_REQUIRES(writer_lock) {
         const typename Engine<P>::Pin pin(state_.epochs);
         bool found = false;
         Result<void> appended;
-        const auto append_to = [&](const Record* current) { appended = append(key, current, decide, outcome); };
+        // find_newest() calls its callback before it returns, so the lock is held.
+        const auto append_to = [&](const Record* current)
+                                   KVILT_UNCHECKED { appended = append(key, current, decide, outcome); };
         KVILT_TRY(reader_.find_newest(pin, key, [&](const Record& record) {
             found = true;
             append_to(record.cell.kind == Kind::put ? &record : nullptr);
@@ -69,7 +71,8 @@ private:
     }
 
     template <class Decide>
-    [[gnu::always_inline]] Result<void> append(Bytes key, const Record* current, Decide& decide, Outcome& outcome) {
+    [[gnu::always_inline]] Result<void> append(Bytes key, const Record* current, Decide& decide, Outcome& outcome)
+        KVILT_REQUIRES(writer_lock) {
         Record record{.key = key};
         KVILT_TRY_ASSIGN(wanted, decide(current, record.cell));
         if (!wanted) return {};

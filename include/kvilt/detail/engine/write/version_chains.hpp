@@ -11,7 +11,7 @@
 
 namespace kvilt::engine {
 
-// Prunes version chains. The caller holds the writer lock.
+// Prunes version chains.
 //
 // 1. Sequence numbers strictly decrease along a chain.
 // 2. A version stays linked for as long as some snapshot lies in [its sequence, the next newer version's sequence).
@@ -29,7 +29,7 @@ public:
     // Unlinks versions older than `newest` that no snapshot can see. `newest` must be published. With n snapshots, most
     // calls examine eight versions, and roughly one call in n / 8 examines the whole chain. This keeps a chain within a
     // small multiple of its minimum length, at an amortized cost that does not depend on that length.
-    void prune(LogRecord& newest) noexcept {
+    void prune(LogRecord& newest) noexcept KVILT_REQUIRES(writer_lock) {
         // If no older versions exist, any link must be corrupt, so clear it. Links are not checksummed.
         if constexpr (!P::tables)
             if (state_.copies.bytes() == 0 && left_in_log_ == 0) return newest.set_older(nullptr);
@@ -55,6 +55,7 @@ public:
     // Handles the version that `newest` has just superseded, which is still in the log. It is copied to the heap if a
     // snapshot needs it, and unlinked otherwise. If the copy cannot be allocated, the version stays in the log until
     // the cleaner reaches its segment.
+    KVILT_REQUIRES(writer_lock)
     void detach_older(LogRecord& newest) noexcept
         requires(!P::tables)
     {
@@ -69,6 +70,7 @@ public:
 
     // Must be called before the segment containing `record` is freed, in case `record` is an older version of `newest`
     // that detach_older() had to leave in the log. Throws std::bad_alloc.
+    KVILT_REQUIRES(writer_lock)
     void detach(LogRecord& newest, const LogRecord& record)
         requires(!P::tables)
     {
@@ -83,7 +85,7 @@ public:
 
 private:
     // Replaces the version after `newer` with a heap copy if a snapshot needs it, and unlinks it otherwise.
-    void take_out_of_log(LogRecord& newer) {
+    void take_out_of_log(LogRecord& newer) KVILT_REQUIRES(writer_lock) {
         const LogRecord& version = *newer.older();
         LogRecord* next = version.older();
         if (state_.snapshots.needed(version.sequence(), newer.sequence())) {
@@ -95,11 +97,11 @@ private:
     }
 
     // Frees the heap copies in the chain that starts at `version`.
-    void drop_all(LogRecord* version) noexcept {
+    void drop_all(LogRecord* version) noexcept KVILT_REQUIRES(writer_lock) {
         if constexpr (!P::tables)
             while (version != nullptr) drop(*std::exchange(version, version->older()));
     }
-    void drop(LogRecord& version) noexcept {
+    void drop(LogRecord& version) noexcept KVILT_REQUIRES(writer_lock) {
         if constexpr (!P::tables) {
             if (left_in_log_ != 0 && state_.log->segment_of(&version) != 0) [[unlikely]]
                 --left_in_log_;
@@ -109,8 +111,8 @@ private:
     }
 
     State<P>& state_;
-    std::uint64_t prune_calls_ = 0;
-    std::size_t left_in_log_ = 0; // older versions that are still in the log
+    std::uint64_t prune_calls_ KVILT_GUARDED_BY(writer_lock) = 0;
+    std::size_t left_in_log_ KVILT_GUARDED_BY(writer_lock) = 0; // older versions that are still in the log
 };
 
 } // namespace kvilt::engine

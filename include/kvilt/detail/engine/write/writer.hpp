@@ -19,17 +19,17 @@
 namespace kvilt::engine {
 
 // Holds the range tombstones of a staged frame until it is published. An LSM store publishes them in the SuperVersion,
-// and a log-only store keeps them alongside the index. The caller holds the writer lock.
+// and a log-only store keeps them alongside the index.
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 template <class P>
 class StagedRanges {
 public:
     explicit StagedRanges(State<P>& state) noexcept : state_(state) {}
 
-    bool any() const noexcept { return next_ != nullptr; }
+    bool any() const noexcept KVILT_REQUIRES(writer_lock) { return next_ != nullptr; }
 
     // Adds a tombstone to the set for the next publish(), and tells scans to skip its range. Throws std::bad_alloc.
-    [[gnu::noinline]] void stage(const LogRecord& record) {
+    [[gnu::noinline]] void stage(const LogRecord& record) KVILT_REQUIRES(writer_lock) {
         const RangeTombstonesPtr current = next_ != nullptr ? *tombstones_of(*next_) : published();
         const RangeTombstone added(record);
         const Sequence first_reader = std::min(state_.snapshots.oldest(), state_.published.load());
@@ -47,7 +47,7 @@ public:
 
     // Must be called before the frame's sequence is published. Readers load the sequence first and the tombstones
     // second, so a reader whose sequence includes a tombstone is guaranteed to find it.
-    [[gnu::noinline]] void publish() noexcept {
+    [[gnu::noinline]] void publish() noexcept KVILT_REQUIRES(writer_lock) {
         state_.active->has_range_tombstones = true;
         if constexpr (P::tables)
             state_.publish_view(std::move(next_));
@@ -57,7 +57,7 @@ public:
     }
 
     // Discards the staged tombstones, because their frame will not be published.
-    void drop() noexcept {
+    void drop() noexcept KVILT_REQUIRES(writer_lock) {
         if (std::exchange(next_, nullptr) != nullptr) state_.empty_ranges.forget();
     }
 
@@ -81,10 +81,10 @@ private:
     }
 
     State<P>& state_;
-    std::unique_ptr<Next> next_{};
+    std::unique_ptr<Next> next_ KVILT_GUARDED_BY(writer_lock){};
 };
 
-// Appends frames to the log and indexes their records. The caller holds the writer lock.
+// Appends frames to the log and indexes their records.
 //
 // 1. Each frame is staged (written to log memory and indexed), committed (checksummed and appended to the log), and
 //    finally published.
@@ -114,7 +114,8 @@ public:
     // must fit in the memory budget. Returns false if there is no room yet, or if another thread's transaction has
     // closed the WriteGate. The caller must then release the writer lock, call MaintenanceScheduler::wait_for_room(),
     // and retry.
-    [[gnu::always_inline]] Result<bool> prepare(std::size_t body_bytes, [[maybe_unused]] bool grows = true) {
+    [[gnu::always_inline]] Result<bool> prepare(std::size_t body_bytes, [[maybe_unused]] bool grows = true)
+        KVILT_REQUIRES(writer_lock) {
         if (!state_.gate.admits()) return false;
         if constexpr (P::tables) {
             if (state_.health.healthy() && state_.log->room() >= body_bytes && !too_many_entries() && !device_full())
@@ -142,7 +143,7 @@ public:
     // batch descriptor, which does not consume one.
     template <class Fill>
     [[gnu::always_inline]] Result<LogPosition> append(FrameKind kind, std::size_t body_bytes, std::size_t count,
-                                                      Fill&& fill) {
+                                                      Fill&& fill) KVILT_REQUIRES(writer_lock) {
         const Staged staged = stage(kind, body_bytes, count, fill);
         auto end = commit(staged);
         if (!end) [[unlikely]]
@@ -152,7 +153,7 @@ public:
         return end;
     }
 
-    Result<LogPosition> append(const Batch& batch) {
+    Result<LogPosition> append(const Batch& batch) KVILT_REQUIRES(writer_lock) {
         KVILT_TRY(batch.check_fences());
         const Bytes body = batch.bytes();
         return append(FrameKind::records, body.size(), batch.count(),
@@ -161,7 +162,8 @@ public:
 
     // stage(), commit() and publish() are the three steps of append(). A cross-shard batch calls them individually.
     template <class Fill>
-    [[gnu::always_inline]] Staged stage(FrameKind kind, std::size_t body_bytes, std::size_t count, Fill&& fill) {
+    [[gnu::always_inline]] Staged stage(FrameKind kind, std::size_t body_bytes, std::size_t count, Fill&& fill)
+        KVILT_REQUIRES(writer_lock) {
         const Sequence before = state_.published.load(std::memory_order_relaxed);
         char* const at = state_.log->begin(body_bytes);
         fill(at, before + 1);
@@ -176,7 +178,7 @@ public:
     }
 
     // Appends the staged frame to the log. On failure, it unstages the frame and makes the store read-only.
-    [[gnu::always_inline]] Result<LogPosition> commit(const Staged& staged) {
+    [[gnu::always_inline]] Result<LogPosition> commit(const Staged& staged) KVILT_REQUIRES(writer_lock) {
         auto end = state_.log->commit(staged.frame.kind, staged.frame.records.size());
         if (!end) [[unlikely]] {
             unstage(staged);
@@ -186,7 +188,7 @@ public:
     }
 
     // Makes the frame visible to readers.
-    [[gnu::always_inline]] void publish(const Staged& staged) noexcept {
+    [[gnu::always_inline]] void publish(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
         state_.active->log_bytes += Frame::header_bytes + staged.frame.records.size();
         state_.active->highest = staged.before + staged.count;
         if constexpr (P::erases_ranges)
@@ -204,7 +206,7 @@ public:
     // Abandons a staged frame because memory ran out, here or in another shard. The store remains writable. Concurrent
     // readers may still hold pointers to the frame's records, so the segment is ended to keep that memory from being
     // reused.
-    void roll_back(const Staged& staged) noexcept {
+    void roll_back(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
         unstage(staged);
         if constexpr (P::Threads::many)
             if (auto left = state_.log->end_segment(); !left)
@@ -213,10 +215,10 @@ public:
 
     // Removes an unpublished frame's records from the index, and marks them as rolled back for any reader that has
     // already found one.
-    [[gnu::noinline, gnu::cold]] void unstage(const Staged& staged) noexcept {
+    [[gnu::noinline, gnu::cold]] void unstage(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
         auto& index = state_.active->index;
         staged_ranges_.drop();
-        for_each_indexed(staged.frame, [&](LogRecord& record) {
+        for_each_indexed(staged.frame, [&](LogRecord& record) KVILT_UNCHECKED { // runs under the caller's lock
             if (record.kind() == Kind::range_tombstone) return record.roll_back();
             LogRecord* const head = index.find(record.key());
             if (head != nullptr && head->sequence() > staged.before) {
@@ -241,6 +243,7 @@ public:
         }
     }
 
+    KVILT_REQUIRES(writer_lock)
     void freeze_when_full()
         requires P::tables
     {
@@ -250,6 +253,7 @@ public:
     // Freezes the active memtable unless it is empty. The active segment is ended too, because a flush frees all of a
     // memtable's segments and they must not be shared. The next segment is created lazily, so a store that has just
     // been flushed has no log.
+    KVILT_REQUIRES(writer_lock)
     Result<void> freeze()
         requires P::tables
     {
@@ -268,13 +272,13 @@ public:
 
     bool may_freeze() const { return state_.current_view().frozen < frozen_max; }
 
-    bool memtable_full() const {
+    bool memtable_full() const KVILT_REQUIRES(writer_lock) {
         const MemTableInstance<P>& active = *state_.active;
         return active.log_bytes + active.index.bytes_used() >= state_.options.memtable.bytes_max || too_many_entries();
     }
 
     // Ends the active segment and starts a new one.
-    Result<void> begin_segment() {
+    Result<void> begin_segment() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::tables) {
             return rotate(1);
         } else {
@@ -289,6 +293,7 @@ public:
     // Makes room for a metadata frame after prepare() has failed because of a full device or damaged files. This lets a
     // ring still open and record a membership change. Returns false if the engine has no reserve, no ReserveAccess
     // exists, a write has failed, or the reserve is exhausted.
+    KVILT_REQUIRES(writer_lock)
     bool prepare_in_reserve(std::size_t body_bytes)
         requires(P::tables && P::durable)
     {
@@ -311,12 +316,12 @@ private:
         return std::max<std::size_t>(4 * state_.options.log.segment_bytes_min, 64_KiB);
     }
 
-    bool too_many_entries() const {
+    bool too_many_entries() const KVILT_REQUIRES(writer_lock) {
         const std::size_t max = state_.options.memtable.entries_max;
         return max != 0 && state_.active->index.count() >= max;
     }
 
-    Result<bool> freeze_or_rotate(std::size_t body_bytes) {
+    Result<bool> freeze_or_rotate(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         const bool full = memtable_full();
         if (full && !may_freeze()) return false;
         state_.free_ready();
@@ -327,7 +332,7 @@ private:
         return true;
     }
 
-    Result<void> rotate(std::size_t body_bytes) {
+    Result<void> rotate(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable)
             if (keeps_reserve()) {
                 state_.log->limit_segment_bytes(state_.options.memtable.bytes_max / 2); // undo prepare_in_reserve()
@@ -340,7 +345,7 @@ private:
     }
 
     // The reserve grows with the data, because a membership change writes one member table for every 32 MiB it moves.
-    Result<void> fill_reserve() {
+    Result<void> fill_reserve() KVILT_REQUIRES(writer_lock) {
         std::uint64_t bytes = state_.log->disk_bytes();
         bytes += state_.tables->stats(*state_.current_view().tables).bytes;
         const auto share = static_cast<std::size_t>(std::min<std::uint64_t>(std::bit_floor(bytes / 256), 64_MiB));
@@ -349,7 +354,7 @@ private:
 
     // Starts a segment and assigns it to the active memtable. The list entry is allocated first, because a segment
     // without a memtable would never be freed, and recovery would then resurrect records that the SSTables supersede.
-    Result<void> add_segment(std::size_t body_bytes) {
+    Result<void> add_segment(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::log_file);
         auto& segments = state_.active->segments;
         segments.reserve(segments.size() + 1);
@@ -367,8 +372,10 @@ private:
         });
     }
 
-    [[gnu::noinline]] void index_all(const Staged& staged) {
-        PrefetchQueue records(state_.active->index, [&](LogRecord& record) { index(&record, staged.before); });
+    [[gnu::noinline]] void index_all(const Staged& staged) KVILT_REQUIRES(writer_lock) {
+        // The queue calls the lambda only from this function, so the lock is held.
+        PrefetchQueue records(state_.active->index,
+                              [&](LogRecord& record) KVILT_UNCHECKED { index(&record, staged.before); });
         KVILT_TRY_BLOCK {
             for_each_indexed(staged.frame, [&](LogRecord& record) { records.add(record); });
             records.flush();
@@ -379,7 +386,7 @@ private:
         }
     }
 
-    [[gnu::always_inline]] void index(LogRecord* record, Sequence published) {
+    [[gnu::always_inline]] void index(LogRecord* record, Sequence published) KVILT_REQUIRES(writer_lock) {
         if constexpr (P::ordered || P::tables) {
             if (record->kind() != Kind::put) {
                 if constexpr (P::erases_ranges)
@@ -400,8 +407,8 @@ private:
     // new records. Doing this now is cheap because the records are in cache, whereas waiting for the next put would
     // dirty a page that was written back long ago. A reader that races with the unlink retries; see
     // Reader::newest_in().
-    void unlink_older_versions(const Frame& frame) noexcept {
-        frame.for_each([this](LogRecord& record) {
+    void unlink_older_versions(const Frame& frame) noexcept KVILT_REQUIRES(writer_lock) {
+        frame.for_each([this](LogRecord& record) KVILT_UNCHECKED { // runs under the caller's lock
             record.set_older(nullptr);
             if (record.kind() == Kind::tombstone) cleaner_.drop_tombstone(record);
         });
@@ -409,8 +416,9 @@ private:
 
     // Like unlink_older_versions(), but for when snapshots exist or have left version copies behind. A tombstone stays
     // in the index while it hides an older version.
-    [[gnu::noinline]] void detach_older_versions(const Frame& frame) noexcept {
-        for_each_indexed(frame, [this](LogRecord& record) {
+    [[gnu::noinline]] void detach_older_versions(const Frame& frame) noexcept KVILT_REQUIRES(writer_lock) {
+        // The lambda runs under the caller's lock.
+        for_each_indexed(frame, [this](LogRecord& record) KVILT_UNCHECKED {
             if (!cleaner_.is_newest(record)) return; // superseded later in this batch
             chains_.detach_older(record);
             if (record.kind() == Kind::tombstone && record.older() == nullptr) cleaner_.drop_tombstone(record);
