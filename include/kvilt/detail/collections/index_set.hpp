@@ -70,8 +70,8 @@ public:
                 row.emplace(std::move(decoded));
             }
             const Entries before = entries_of(row, key);
-            KVILT_TRY_ASSIGN(writes, Result<bool>(change(row)));
-            if (!writes) return false;
+            // Destroy the Result here. If it outlives the calls below, g++ 12 loses track of its state and warns.
+            if (Result<bool> writes = change(row); !writes.has_value() || !*writes) return writes;
             const Entries after = entries_of(row, key);
 
             KVILT_TRY(current.fence.check());
