@@ -2,7 +2,7 @@
 // and a unique index rejects duplicate requests.
 #include <kvilt/kvilt.hpp>
 
-#include "run_until_killed.hpp"
+#include "../run_until_killed.hpp"
 #include <atomic>
 #include <filesystem>
 #include <thread>

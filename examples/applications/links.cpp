@@ -2,7 +2,7 @@
 // of notifications for the owners of removed links. The process is killed, and both maps survive the restart.
 #include <kvilt/kvilt.hpp>
 
-#include "run_until_killed.hpp"
+#include "../run_until_killed.hpp"
 #include <filesystem>
 #include <iostream>
 #include <thread>

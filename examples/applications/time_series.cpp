@@ -3,7 +3,7 @@
 // and a TTL marks a sensor as inactive after ten minutes of silence.
 #include <kvilt/kvilt.hpp>
 
-#include "run_until_killed.hpp"
+#include "../run_until_killed.hpp"
 #include <filesystem>
 #include <iostream>
 #include <thread>
