@@ -9,7 +9,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS include/kvilt/ver
 
 project(kvilt
     VERSION ${version_MAJOR}.${version_MINOR}.${version_PATCH}
-    DESCRIPTION "A key-value store pieced together from policies at compile time"
+    DESCRIPTION "A key-value store assembled from policies at compile time"
     HOMEPAGE_URL "https://github.com/OWNER/kvilt" # the URL is defined only here; OWNER is a placeholder
     LANGUAGES CXX)
 
@@ -22,7 +22,7 @@ if(PROJECT_IS_TOP_LEVEL AND NOT DEFINED KVILT_BUILD_TESTS)
     find_package(doctest QUIET)
     if(NOT doctest_FOUND)
         set(build_tests OFF)
-        message(STATUS "The tests are not built: doctest is not installed (Debian: doctest-dev). "
+        message(STATUS "Skipping the tests: doctest is not installed (Debian: doctest-dev). "
             "Install it and configure with -D KVILT_BUILD_TESTS=ON")
     endif()
 endif()
@@ -85,8 +85,8 @@ if(NOT TARGET Boost::headers) # the target already exists if the project include
     find_package(Boost 1.74 REQUIRED CONFIG)
 endif()
 if(NOT TARGET kvilt::xxhash)
-    message(FATAL_ERROR "kvilt needs xxhash.h: install xxHash (Debian: libxxhash-dev) or name its directory "
-        "in CMAKE_PREFIX_PATH")
+    message(FATAL_ERROR "kvilt needs xxhash.h: install xxHash (Debian: libxxhash-dev) or add its location "
+        "to CMAKE_PREFIX_PATH")
 endif()
 
 # ---- The library.

@@ -15,7 +15,7 @@ required_conan_version = ">=2.0.9"
 
 class KviltConan(ConanFile):
     name = "kvilt"
-    description = "A key-value store pieced together from policies at compile time"
+    description = "A key-value store assembled from policies at compile time"
     license = "BSL-1.0"
     url = "https://github.com/OWNER/kvilt"
     homepage = "https://github.com/OWNER/kvilt"

@@ -26,9 +26,9 @@ target_link_libraries(kvilt_test_main PUBLIC doctest::doctest)
 target_compile_definitions(kvilt_test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
 
 # Most tests take longer to compile than to run, so only the long-running ones get these options.
-set(KVILT_LONG_TEST_OPTIONS "" CACHE STRING "Compile options of the tests that run long")
+set(KVILT_LONG_TEST_OPTIONS "" CACHE STRING "Extra compiler options for long-running tests")
 set(KVILT_LONG_TESTS "^unit_(memtable|testing)$|^compositions_(budget|large|space)$|^simulation_(ring|stores)$"
-    CACHE STRING "Test executables that run long")
+    CACHE STRING "Regular expression that matches the long-running test executables")
 target_compile_options(kvilt_test_main PRIVATE ${KVILT_LONG_TEST_OPTIONS})
 target_compile_options(kvilt_compiled PRIVATE ${KVILT_LONG_TEST_OPTIONS}) # simulations spend most of their time here
 
@@ -116,7 +116,7 @@ endfunction()
 add_custom_target(behaviour_tests)
 
 # The sanitizer presets use this to select the tests in which sanitizers can find more than assertions do.
-set(KVILT_ONLY_TESTS "" CACHE STRING "If given, only test files are compiled whose paths match this")
+set(KVILT_ONLY_TESTS "" CACHE STRING "Compile only the test files whose path under tests/ matches this regex")
 
 # kvilt_test_files(<variable> <glob>): the test files to compile, including those in subfolders. They are sorted by file
 # name, so moving a file to another folder does not change the files that it is compiled with.
@@ -273,7 +273,7 @@ mark_as_advanced(KVILT_SECOND_COMPILER)
 if(KVILT_SECOND_COMPILER AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     list(APPEND compilers ${KVILT_SECOND_COMPILER})
 endif()
-option(KVILT_REFUSALS_IN_TURNS "Give each source that must not compile to one compiler only: every 16th to g++" OFF)
+option(KVILT_REFUSALS_IN_TURNS "Run each compile-failure test with one compiler only (g++ gets every 16th)" OFF)
 set(refusals_dir ${CMAKE_CURRENT_BINARY_DIR}/refusals)
 function(kvilt_refusal name compiler source)
     cmake_path(GET compiler FILENAME compiler_name)
@@ -335,9 +335,9 @@ kvilt_refusal(check_sees_acceptance ${CMAKE_CXX_COMPILER} ${planted_dir}/accepte
 kvilt_refusal(check_sees_another_reason ${CMAKE_CXX_COMPILER} ${planted_dir}/misnamed.cpp)
 cmake_path(GET CMAKE_CXX_COMPILER FILENAME compiler_name)
 set_tests_properties(refusal_check_sees_acceptance_${compiler_name}
-    PROPERTIES PASS_REGULAR_EXPRESSION "It compiled, but must")
+    PROPERTIES PASS_REGULAR_EXPRESSION "The file compiled, but should")
 set_tests_properties(refusal_check_sees_another_reason_${compiler_name}
-    PROPERTIES PASS_REGULAR_EXPRESSION "It was refused without")
+    PROPERTIES PASS_REGULAR_EXPRESSION "Compilation failed, but without")
 
 # An unsupported platform or language standard must produce a clear message before any other compiler error.
 set(platforms "a 64-bit system=-m32" "C++23=-std=c++20")
@@ -381,7 +381,7 @@ find_program(KVILT_VALGRIND valgrind)
 find_path(KVILT_VALGRIND_INCLUDE_DIR valgrind/callgrind.h)
 mark_as_advanced(KVILT_VALGRIND KVILT_VALGRIND_INCLUDE_DIR)
 if(NOT KVILT_VALGRIND OR NOT KVILT_VALGRIND_INCLUDE_DIR OR NOT Python3_Interpreter_FOUND)
-    message(STATUS "No valgrind or python3: instructions are not counted")
+    message(STATUS "Skipping the instruction counts: they need valgrind and python3")
 elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")
     add_executable(instructions instructions/main.cpp instructions/database.cpp instructions/rings.cpp)
     # mold adds instructions to each call into a shared library. Listed last, this flag overrides kvilt_warnings.
@@ -428,7 +428,7 @@ if(Python3_Interpreter_FOUND)
         set_tests_properties(golden_reader_${name} PROPERTIES LABELS house TIMEOUT 60)
     endforeach()
 else()
-    message(STATUS "No python3: the golden stores are not read by the independent reader")
+    message(STATUS "Skipping the independent reader of the golden stores: python3 is not installed")
 endif()
 
 include(package/package.cmake)

@@ -1,11 +1,11 @@
 # The test files of an executable share most of their templates. Compiling them as one translation unit, each in its own
 # namespace, takes a third of the time, but any edit then recompiles them all.
-option(KVILT_TESTS_TOGETHER "Compile a test executable's files together: faster, if all are compiled" OFF)
+option(KVILT_TESTS_TOGETHER "Compile the tests as unity builds, which speeds up a full build" OFF)
 
 # Larger units build faster but need more memory. One unit of fifteen files takes half as long as three units of five,
 # but the largest unit needs about 8 GB with g++, and two units are compiled at once. With sanitizers, one large unit
 # was no faster than two half-sized ones.
-set(KVILT_FILES_PER_UNIT "" CACHE STRING "The most test files that are compiled together; empty: as memory allows")
+set(KVILT_FILES_PER_UNIT "" CACHE STRING "Maximum test files per unity build (default: based on the machine's RAM)")
 
 # kvilt_files_at_most(<variable>): sets <variable> to the maximum number of files per unit.
 function(kvilt_files_at_most variable)

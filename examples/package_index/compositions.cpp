@@ -52,7 +52,7 @@ void compare_compositions(const Dump& dump) {
     std::cout << "\n4. Change one type alias to get a different store\n"
               << "       " << std::setw(46) << "puts/s" << std::setw(12) << "gets/s" << std::setw(12) << "on disk\n";
     std::size_t equal = measure("in-memory hash table", InMemory(), dump.entries);
-    equal += measure("hash table with a log (Bitcask)", Bitcask::open("stores/bitcask").value(), dump.entries);
+    equal += measure("hash table and log (Bitcask)", Bitcask::open("stores/bitcask").value(), dump.entries);
     Shards shards = Shards::open("stores/shards", {.partition = {.shards = 4}}).value();
     equal += measure("four LSM trees, four threads", std::move(shards), dump.entries, 4);
     expect(equal == 3 * dump.entries.size(), "every store returns every package unchanged");

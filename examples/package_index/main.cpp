@@ -131,7 +131,8 @@ int main(int count, char** words) {
     const Dump dump = read_dump(count > 1 ? words[1] : "");
     std::cout << dump.entries.size() << " packages from " << dump.source << '\n';
     if (dump.entries.empty()) {
-        std::cerr << "usage: example_package_index [NUMBER OF PACKAGES | FILE WRITTEN BY apt-cache dumpavail]\n";
+        std::cerr << "usage: example_package_index [COUNT | FILE]\n"
+                     "Generates COUNT packages, or reads FILE, which holds the output of `apt-cache dumpavail`.\n";
         return EXIT_FAILURE;
     }
     load(dump);

@@ -41,15 +41,15 @@ void ask_for_a_prefix(Ring& ring, std::vector<std::string> packages) {
     for (std::size_t n = 0; n < 60'000; ++n)
         requests.push_back(packages[n * 7'919 % (n % 10 == 0 ? packages.size() : hot)]);
 
-    std::cout << "       Now most requests are for python3-*, and each # is an eighth of the requests:\n";
+    std::cout << "       Most requests now go to python3-*; each # stands for one eighth of the requests:\n";
     print_load("one hot prefix", ring, requests);
     Rebalancer<Ring> rebalancer(ring);
     RebalancingReport report;
     for (int minute = 0; minute < 6; ++minute) {
         for (const std::string& package : requests) ring.get(package).value();
         report = rebalancer.step().value();
-        if (!report.splits.empty()) print_load("  shards split", ring, requests);
-        if (report.exchanges != 0) print_load("  shards move", ring, requests);
+        if (!report.splits.empty()) print_load("  after a split", ring, requests);
+        if (report.exchanges != 0) print_load("  after a move", ring, requests);
     }
     expect(report.imbalance < 1.4, "the load is balanced across the nodes");
 }
@@ -58,7 +58,7 @@ void ask_for_a_prefix(Ring& ring, std::vector<std::string> packages) {
 
 void use_replicas(const Dump& dump) {
     std::cout << "\n5. Grow a live ring that keeps three replicas of each package\n"
-              << "       Each bar follows a node's number, and each # is an eighth of the packages:\n";
+              << "       One bar per node; each # stands for one eighth of the packages:\n";
     Ring ring = Ring::open("stores/ring", {.partition = {.nodes = 3}}).value();
     std::vector<std::string> packages;
     for (const Entry& entry : dump.entries) {
@@ -76,7 +76,7 @@ void use_replicas(const Dump& dump) {
         }
     });
     const auto see = [&](const MoveReport& report) {
-        if (report.remaining != 0) print_load("  packages move", ring, packages);
+        if (report.remaining != 0) print_load("  moving data", ring, packages);
     };
     for (const char* event : {"four nodes", "five nodes"}) {
         ring.cluster().join({}, see).value();
@@ -93,7 +93,7 @@ void use_replicas(const Dump& dump) {
     std::size_t equal = 0;
     for (const auto& [package, dependencies] : dump.entries)
         equal += ring.get(package.name).value() == package.description;
-    expect(equal == dump.entries.size(), "every package has the value that was written during these changes");
+    expect(equal == dump.entries.size(), "no write was lost while the ring was changing");
     ring.cluster().repair().value();
     expect(ring.cluster().differences().value() == 0, "all replicas match");
 }

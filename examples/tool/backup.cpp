@@ -42,16 +42,16 @@ Result<void> back_up(const std::string& directory, const std::string& backups, s
     KVILT_TRY_ASSIGN(made, store->back_up(all, real_path(directory)));
     progress.end();
     if (keep > 0) KVILT_TRY(all.keep_last(keep));
-    std::cout << "backup " << made.number << " has " << made.bytes << " bytes, of which " << made.written_bytes
-              << " are new\n";
+    std::cout << "created backup " << made.number << ": " << made.bytes << " bytes in total, " << made.written_bytes
+              << " bytes new\n";
     return {};
 }
 
 Result<void> list_backups(const std::string& directory, bool verified) {
     kvilt::Backups backups(directory);
     KVILT_TRY_ASSIGN(all, backups.list());
-    if (all.empty()) return kvilt::failure(Errc::not_found, "list backups", directory + " has no backups");
-    std::cout << "number  made (UTC)                     bytes             new\n";
+    if (all.empty()) return kvilt::failure(Errc::not_found, "list backups", directory + " contains no backups");
+    std::cout << "number  created (UTC)                  bytes             new\n";
     for (const Backup& one : all) {
         std::cout << std::setw(6) << one.number << "  ";
         if (one.readable)
@@ -64,7 +64,7 @@ Result<void> list_backups(const std::string& directory, bool verified) {
     backups.on_progress(std::ref(progress));
     KVILT_TRY_ASSIGN(bytes, backups.verify());
     progress.end();
-    std::cout << "no damage in " << bytes << " bytes\n";
+    std::cout << "verified " << bytes << " bytes, no corruption found\n";
     return {};
 }
 
@@ -77,12 +77,12 @@ Result<void> restore(const std::string& directory, const std::string& backups, s
     const std::string done = "restored backup " + std::to_string(restored.number);
     const auto store = Store::open(directory);
     if (!store && store.error() == Errc::incompatible) { // restore() has already verified every file
-        std::cout << done << ", which only its program can open\n";
+        std::cout << done << "; the tool cannot read this kind of store, so open it from your program\n";
         return {};
     }
     if (!store) return std::unexpected(store.error());
     KVILT_TRY_ASSIGN(bytes, (*store)->verify());
-    std::cout << done << ", with no damage in " << bytes << " bytes\n";
+    std::cout << done << " and verified " << bytes << " bytes\n";
     return {};
 }
 

@@ -85,19 +85,20 @@ kvilt::Result<Collection> Collection::find(const Store& store, const std::string
         names += (names.empty() ? "" : ", ") + one.name;
     }
     return kvilt::failure(kvilt::Errc::not_found, "read collection",
-                          "the store has no map or table " + name + ", but " +
-                              (names.empty() ? "only keys of its own, whose name is -" : names));
+                          "no map or table named " + name +
+                              (names.empty() ? "; the store has none, but you can pass - to select its raw keys"
+                                             : "; the store has: " + names));
 }
 
 kvilt::Result<std::string> Collection::show(kvilt::Bytes stored_key, kvilt::Bytes stored_value) const {
     std::string shown_key;
     std::string shown_value;
     if (!show_key(stored_key, shown_key))
-        append_json_string(shown_key = "with the bytes ", stored_key);
+        append_json_string(shown_key = "bytes ", stored_key);
     else if (show_value(stored_value, shown_value))
         return is_table(*this) ? shown_value : "{\"key\":" + shown_key + ",\"value\":" + shown_value + "}";
     return kvilt::failure(kvilt::Errc::corruption, "read row",
-                          "the " + kind + " " + name + " has a row that has not its type, with the key " + shown_key);
+                          "a row in " + kind + " " + name + " does not match its schema (key " + shown_key + ")");
 }
 
 bool Collection::show_key(kvilt::Bytes bytes, std::string& to) const {
@@ -136,11 +137,11 @@ kvilt::Result<kvilt::Range> Collection::range_of(const std::string& text) const 
     if (as_it_is && !one_member) return kvilt::between(bytes + text, bytes + text);
     const auto refuse = [&](const std::string& why) {
         return kvilt::failure(kvilt::Errc::invalid_argument, "read key",
-                              "the key of " + name + " has the type " + key + ": " +
-                                  (why.starts_with("must") ? "it " : "its part ") + why);
+                              "invalid key for " + name + " (key type " + key + "): key" +
+                                  (why.starts_with("must") ? " " : "") + why);
     };
     auto json = as_it_is ? Json{.kind = Json::Kind::string, .text = text} : Json::parse(text);
-    if (!json) return refuse("must be written in JSON, and not as " + text);
+    if (!json) return refuse("must be valid JSON, got " + text);
     if (one_member) json = Json{.kind = Json::Kind::array, .items = {*json}};
     if (const auto refusal = JsonReader<KeyFormat>(bytes).read(*json, type)) return refuse(*refusal);
     if (is_table(*this)) return kvilt::prefix(bytes); // the `placed` suffix follows

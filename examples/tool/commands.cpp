@@ -65,10 +65,10 @@ Result<Size> size_of(const Store& store, const std::string& prefix) {
 }
 
 std::unexpected<kvilt::Error> damaged_index(const Collection& table, const IndexOfTable& index, std::string why) {
-    return kvilt::failure(Errc::corruption, "verify",
-                          "the index " + index.members + " of the table " + table.name + " " + std::move(why) +
-                              ": let the program open the table without this index, and then with it, which builds it "
-                              "anew");
+    return kvilt::failure(
+        Errc::corruption, "verify",
+        "index " + index.members + " of table " + table.name + " " + std::move(why) +
+            ": to rebuild the index, open the table in your program once without it, then again with it");
 }
 
 // Checks that every index has an entry for this row.
@@ -101,7 +101,7 @@ Result<std::uint64_t> verify_rows(const Store& store, const Collection& collecti
     for (const IndexOfTable& index : collection.indexes) {
         KVILT_TRY_ASSIGN(entries, size_of(store, index.prefix));
         if (with_indexes && index.complete && entries.rows != rows)
-            return damaged_index(collection, index, "has entries without a row");
+            return damaged_index(collection, index, "has entries for rows that do not exist");
     }
     return rows;
 }
@@ -120,11 +120,11 @@ Result<void> info(const std::string& directory) {
                                       [](const Collection& one) { return one.kind == "table"; });
     const DiskUse use = store->disk_use();
     std::cout << "maps            " << collections.size() - static_cast<std::size_t>(tables) << "\ntables          "
-              << tables << "\nlog             " << use.log_bytes << " bytes\nsorted files    " << use.tables << ", "
-              << use.table_bytes << " bytes\n";
+              << tables << "\nWAL             " << use.log_bytes << " bytes\nSSTables        " << use.tables << " ("
+              << use.table_bytes << " bytes)\n";
     if (store->shards() > 0) std::cout << "shards          " << store->shards() << '\n';
     if (use.cut_bytes > 0)
-        std::cout << "torn            " << use.cut_bytes << " bytes at the end of the log, from a crash\n";
+        std::cout << "torn write      " << use.cut_bytes << " bytes at the end of the WAL, left by a crash\n";
     std::cout << "formats        ";
     for (const auto& [slot, format] : store->formats())
         if (!format.empty()) std::cout << ' ' << slot << '=' << format;
@@ -163,7 +163,7 @@ Result<void> get(const std::string& directory, const std::string& collection, co
         }));
     }
     if (found) return {};
-    return kvilt::failure(Errc::not_found, "get", "there is no key " + key);
+    return kvilt::failure(Errc::not_found, "get", "key not found: " + key);
 }
 
 Result<void> scan(const std::string& directory, const std::string& collection, std::uint64_t rows_max) {
@@ -193,7 +193,7 @@ Result<void> verify(const std::string& directory) {
         KVILT_TRY_ASSIGN(found, verify_rows(*store, one));
         rows += found;
     }
-    std::cout << "no damage in " << bytes << " bytes and " << rows << " rows\n";
+    std::cout << "verified " << bytes << " bytes and " << rows << " rows, no corruption found\n";
     return {};
 }
 
@@ -212,7 +212,7 @@ Result<void> stats(const std::string& directory) {
     }
     Size own;
     KVILT_TRY(for_each_own(*store, [&](Bytes key, Bytes value) { return own.add(key, value); }));
-    print_size("- (keys in no map or table)", own);
+    print_size("- (raw keys)", own);
     return {};
 }
 

@@ -193,10 +193,10 @@ Result<void> with_store(const std::string& text, Access access, Use use) {
 #endif
     static_cast<void>(open);
     if (place.scheme == "etcd" || place.scheme == "redis")
-        return refuse_copy(Errc::invalid_argument, "this kvilt was built without the component " + place.scheme +
-                                                       ", so it cannot reach " + text);
+        return refuse_copy(Errc::invalid_argument, "cannot connect to " + text + ": the tool was built without the " +
+                                                       place.scheme + " component");
     return refuse_copy(Errc::invalid_argument,
-                       "a store is a directory, etcd://HOST:PORT/PREFIX or redis://HOST:PORT/PREFIX");
+                       "a store must be a directory, etcd://HOST:PORT/PREFIX or redis://HOST:PORT/PREFIX");
 }
 
 } // namespace
@@ -208,7 +208,7 @@ Result<void> copy(const std::string& from, const std::string& to) {
             const auto show = [&](const kvilt::CopyProgress& done) { progress.count(done.entries); };
             KVILT_TRY_ASSIGN(copied, kvilt::copy(source, target, {.on_progress = show}));
             progress.end();
-            std::cout << copied.entries << (copied.entries == 1 ? " pair is" : " pairs are") << " copied\n";
+            std::cout << "copied " << copied.entries << (copied.entries == 1 ? " entry\n" : " entries\n");
             return {};
         });
     });

@@ -83,14 +83,14 @@ private:
             case Json::Kind::string:
                 return "a string";
             case Json::Kind::array:
-                return "an array of " + std::to_string(from.items.size());
+                return "an array of length " + std::to_string(from.items.size());
             case Json::Kind::object:
                 return "an object";
             default:
                 return from.text;
             }
         };
-        return "must be " + what + ", and not " + found();
+        return "must be " + what + ", got " + found();
     }
 
     Refusal part(const Json& from, const SchemaPart& type) {
@@ -101,7 +101,7 @@ private:
             Format::number(to_, node, from.text == "true");
             return {};
         case Kind::character:
-            if (from.kind != Json::Kind::string || from.text.size() != 1) return expected("a string of one byte", from);
+            if (from.kind != Json::Kind::string || from.text.size() != 1) return expected("a one-byte string", from);
             Format::number(to_, node, static_cast<std::uint8_t>(from.text[0]));
             return {};
         case Kind::integer:
@@ -175,7 +175,8 @@ private:
         to_.push_back(from.kind == Json::Kind::null ? '\0' : '\1');
         if (from.kind == Json::Kind::null) return {};
         if (node.parts[0].type->kind != Kind::optional) return part(from, node.parts[0]);
-        if (from.kind != Json::Kind::array || from.items.size() != 1) return expected("null or an array of one", from);
+        if (from.kind != Json::Kind::array || from.items.size() != 1)
+            return expected("null or an array of length 1", from);
         return part(from.items[0], node.parts[0]);
     }
 
@@ -186,7 +187,7 @@ private:
                     Format::count(to_, n);
                     return part(from.items[0], node.parts[n]);
                 }
-        return expected("an object such as {\"0\": ...}, with the number of an alternative below " +
+        return expected("an object such as {\"0\": ...} whose key is a variant index less than " +
                             std::to_string(node.parts.size()),
                         from);
     }
@@ -197,21 +198,21 @@ private:
         if (from.kind != Json::Kind::object) return expected("an object", from);
         for (const std::string& name : from.names)
             if (std::none_of(node.parts.begin(), node.parts.end(), [&](const auto& one) { return one.name == name; }))
-                return "must have no member " + name;
+                return "must not have a field named " + name;
         for (const SchemaPart& member : node.parts) {
             const auto name = std::find(from.names.begin(), from.names.end(), member.name);
-            if (name == from.names.end()) return "must have a member " + std::string(member.name);
+            if (name == from.names.end()) return "must have a field named " + std::string(member.name);
             const Json& value = from.items[static_cast<std::size_t>(name - from.names.begin())];
             if (const Refusal refusal = part(value, member)) return at("." + std::string(member.name), *refusal);
         }
-        if (from.names.size() != node.parts.size()) return "must have each member once";
+        if (from.names.size() != node.parts.size()) return "must not have duplicate fields";
         return {};
     }
 
     Refusal fixed(const Json& from, const SchemaNode& node) {
         const std::uint64_t count = node.kind == Kind::array ? node.count : node.parts.size();
         if (from.kind != Json::Kind::array || from.items.size() != count)
-            return expected("an array of " + std::to_string(count), from);
+            return expected("an array of length " + std::to_string(count), from);
         for (std::size_t n = 0; n < from.items.size(); ++n)
             if (const Refusal refusal = part(from.items[n], node.parts[node.kind == Kind::array ? 0 : n]))
                 return at("[" + std::to_string(n) + "]", *refusal);
@@ -232,7 +233,7 @@ private:
             const std::string place = object ? "." + from.names[n] : "[" + std::to_string(n) + "]";
             const bool pair = map && !object;
             if (pair && (item.kind != Json::Kind::array || item.items.size() != 2))
-                return at(place, *expected("a pair [key, value]", item));
+                return at(place, *expected("a [key, value] pair", item));
             Format::before_element(to_);
             const std::size_t begin = to_.size();
             Refusal refusal = object ? part({.kind = Json::Kind::string, .text = from.names[n]}, node.parts[0])
@@ -243,7 +244,7 @@ private:
         }
         Format::end(to_);
         std::sort(keys.begin(), keys.end());
-        if (std::adjacent_find(keys.begin(), keys.end()) != keys.end()) return "must not have the same key twice";
+        if (std::adjacent_find(keys.begin(), keys.end()) != keys.end()) return "must not have duplicate keys";
         return {};
     }
 

@@ -27,12 +27,13 @@ std::string* real_paths() {
 }
 
 std::unexpected<kvilt::Error> system_failure(const std::string& what) {
-    return kvilt::detail::os_failure("read beside a program", what, errno);
+    return kvilt::detail::os_failure("read a live store", what, errno);
 }
 
 std::unexpected<kvilt::Error> changed(const std::string& file) {
-    return kvilt::failure(Errc::not_found, "read beside a program",
-                          file + " changes faster than it can be read: let the program make a backup, and read that");
+    return kvilt::failure(Errc::not_found, "read a live store",
+                          file + " changes faster than the tool can read it: take a backup from your program, restore "
+                                 "it and read that copy");
 }
 
 // An open file that has a valid WAL segment header.

@@ -29,17 +29,18 @@ Result<std::optional<std::string>> value_of(const Store& store, const std::strin
 
 Result<void> check_writable(const Collection& collection) {
     if (collection.is_migrating || collection.has_other_fields)
-        return refuse_import(Errc::incompatible,
-                             "only the program can write to " + collection.name +
-                                 ": a migration is in progress, or its rows have fields that its newest type lacks");
+        return refuse_import(
+            Errc::incompatible,
+            "cannot import into " + collection.name +
+                ": a migration is in progress, or some rows have fields that are not in the latest schema");
     if (collection.kind != "table") return {};
     const bool complete = std::all_of(collection.indexes.begin(), collection.indexes.end(),
                                       [](const IndexOfTable& index) { return index.complete; });
     if (complete && collection.knows_indexes()) return {};
-    return refuse_import(Errc::incompatible,
-                         "only the program can write to the table " + collection.name +
-                             ": it has older rows, an index that is not complete, or keys with a codec of "
-                             "the program");
+    return refuse_import(
+        Errc::incompatible,
+        "cannot import into table " + collection.name +
+            ": it has rows with an older schema, an incomplete index, or keys that use a custom codec");
 }
 
 // Writes a row, replacing any row with the same key. The row and its index entries are updated atomically.
@@ -58,8 +59,7 @@ Result<void> write_row(Store& store, const Collection& collection, const Json& j
         const Pair& entry = made.entries[n];
         KVILT_TRY_ASSIGN(other, value_of(store, entry.key));
         if (other && *other != entry.value)
-            return refuse_import(Errc::exists, "another row has the same " + collection.indexes[n].members +
-                                                   ", which has a unique index");
+            return refuse_import(Errc::exists, "duplicate value in unique index " + collection.indexes[n].members);
     }
     std::vector<Pair> put = std::move(made.entries);
     put.push_back(std::move(made.row));
@@ -70,7 +70,8 @@ Result<void> write_own(Store& store, const Json& json) {
     const auto is_string = [](const Json& one) { return one.kind == Json::Kind::string; };
     if (json.names != std::vector<std::string>{"key", "value"} ||
         !std::all_of(json.items.begin(), json.items.end(), is_string))
-        return refuse_import(Errc::invalid_argument, "the pair must be {\"key\":\"...\",\"value\":\"...\"}");
+        return refuse_import(Errc::invalid_argument,
+                             "a raw entry must have the form {\"key\":\"...\",\"value\":\"...\"}");
     KVILT_TRY(kvilt::check_no_row_key(json.items[0].text));
     return store.apply({}, {{json.items[0].text, json.items[1].text}});
 }
@@ -92,7 +93,7 @@ Result<void> import_rows(const std::string& directory, const std::string& name) 
         if (line.empty()) continue;
         const auto json = Json::parse(line);
         if (!json)
-            written = refuse_import(Errc::invalid_argument, "the row is not JSON");
+            written = refuse_import(Errc::invalid_argument, "invalid JSON");
         else
             written = name == own_keys ? write_own(*store, *json) : write_row(*store, collection, *json);
         rows += written.has_value();
@@ -101,12 +102,12 @@ Result<void> import_rows(const std::string& directory, const std::string& name) 
     progress.end();
     KVILT_TRY(store->close());
     if (!written)
-        return refuse_import(written.error().code, "row " + std::to_string(rows + 1) + ": " + written.error().reason() +
-                                                       "; the rows before it are written");
+        return refuse_import(written.error().code, "input row " + std::to_string(rows + 1) + ": " +
+                                                       written.error().reason() + "; all earlier rows were imported");
     if (std::cin.bad() || std::ferror(stdin) != 0)
-        return refuse_import(Errc::io, "the standard input cannot be read to its end, and only " +
-                                           std::to_string(rows) + " rows are written");
-    std::cout << rows << (rows == 1 ? " row is" : " rows are") << " written\n";
+        return refuse_import(Errc::io,
+                             "cannot read standard input; stopped after importing " + std::to_string(rows) + " rows");
+    std::cout << "imported " << rows << (rows == 1 ? " row\n" : " rows\n");
     return {};
 }
 

@@ -15,20 +15,20 @@ constexpr int misused = 2;
 
 std::string positive(const std::string& text) {
     const bool digits = text.find_first_not_of("0123456789") == text.npos && text.find_first_not_of('0') != text.npos;
-    return digits ? "" : "it must be a number above 0, and not " + text;
+    return digits ? "" : "expected a positive integer, got " + text;
 }
 
 std::string at_most_1_gib(const std::string& text) {
     const bool valid = text == "0" || (positive(text).empty() && text.size() <= 10 && std::stoull(text) <= 1u << 30);
-    return valid ? "" : "it must be a number up to 1073741824, and not " + text;
+    return valid ? "" : "expected an integer from 0 to 1073741824, got " + text;
 }
 
-std::string not_empty(const std::string& text) { return text.empty() ? "it is an empty string" : ""; }
+std::string not_empty(const std::string& text) { return text.empty() ? "must not be empty" : ""; }
 
 // Defines the commands and holds their parsed arguments.
 class CommandLine {
 public:
-    CLI::App app{"Shows what is in a store of kvilt.", "kvilt"};
+    CLI::App app{"Inspect and maintain a kvilt store.", "kvilt"};
     std::function<kvilt::Result<void>()> chosen{};
 
     CommandLine() {
@@ -37,14 +37,15 @@ public:
                                               std::to_string(KVILT_VERSION_MINOR) + "." +
                                               std::to_string(KVILT_VERSION_PATCH));
         add_readers();
-        in_collection(add("import", "Writes the rows of the standard input, which has them as scan prints them",
+        in_collection(add("import", "Import rows from standard input, in the format that scan prints",
                           [this] { return tool::import_rows(store_, collection_); }));
-        add("copy", "Copies a store to an empty one; each is a directory, etcd://HOST:PORT/PREFIX or redis://...",
+        add("copy", "Copy a store; either side can be a directory, etcd://HOST:PORT/PREFIX or redis://...",
             [this] { return tool::copy(store_, to_); })
-            ->add_option("TO", to_, "The empty store")
+            ->add_option("TO", to_, "The destination store, which must be new or empty")
             ->required()
             ->check(not_empty);
-        add("compact", "Removes what was erased or overwritten", [this] { return tool::compact(store_); });
+        add("compact", "Reclaim the space of erased, overwritten and expired entries",
+            [this] { return tool::compact(store_); });
         add_backups();
         add_salvage();
         add_bench();
@@ -53,64 +54,64 @@ public:
 private:
     CLI::App* add(const char* name, const char* purpose, std::function<kvilt::Result<void>()> act) {
         CLI::App* const added = app.add_subcommand(name, purpose);
-        added->add_option("STORE", store_, "The directory of the store")->required()->check(not_empty);
+        added->add_option("STORE", store_, "The store's directory")->required()->check(not_empty);
         added->callback([this, act = std::move(act)] { chosen = act; });
         return added;
     }
 
     CLI::App* in_collection(CLI::App* to) {
-        to->add_option("COLLECTION", collection_, "The name of a map or table, or - for the other keys of the store")
+        to->add_option("COLLECTION", collection_, "The name of a map or table, or - for the store's raw keys")
             ->required();
         return to;
     }
 
     void add_readers() {
-        add("info", "What the store consists of", [this] { return tool::info(store_); });
-        add("ls", "The maps and tables, with the types of their rows", [this] { return tool::list(store_); });
-        in_collection(add("get", "One row, as JSON", [this] { return tool::get(store_, collection_, key_); }))
-            ->add_option("KEY", key_, "As it is if it is one string; else as JSON, such as 7 or '[\"ann\",7]'")
+        add("info", "Show the store's size and on-disk formats", [this] { return tool::info(store_); });
+        add("ls", "List the maps and tables with their schemas", [this] { return tool::list(store_); });
+        in_collection(add("get", "Print one row as JSON", [this] { return tool::get(store_, collection_, key_); }))
+            ->add_option("KEY", key_, "A plain string, or JSON for other key types, such as 7 or '[\"ann\",7]'")
             ->required();
-        in_collection(add("scan", "All rows in the order of their keys, a line of JSON for each", [this] {
+        in_collection(add("scan", "Print all rows in key order, one line of JSON each", [this] {
             return tool::scan(store_, collection_, rows_max_);
-        }))->add_option("--limit", rows_max_, "How many rows at most");
-        add("verify", "Reads all files and checks them", [this] { return tool::verify(store_); });
-        add("stats", "How many rows and bytes each map and table has", [this] { return tool::stats(store_); });
+        }))->add_option("--limit", rows_max_, "The maximum number of rows to print");
+        add("verify", "Check all files, rows and indexes for corruption", [this] { return tool::verify(store_); });
+        add("stats", "Show the row count and size of each map and table", [this] { return tool::stats(store_); });
     }
 
     void add_backups() {
         const auto in_backups = [this](CLI::App* to) {
-            to->add_option("BACKUPS", backups_, "The directory of the backups")->required()->check(not_empty);
+            to->add_option("BACKUPS", backups_, "The backup directory")->required()->check(not_empty);
             return to;
         };
-        in_backups(add("backup", "Adds a backup of the store, which shares with earlier ones what has not changed",
-                       [this] { return tool::back_up(store_, backups_, keep_); }))
-            ->add_option("--keep", keep_, "How many backups stay: older ones are removed")
+        in_backups(
+            add("backup", "Create an incremental backup", [this] { return tool::back_up(store_, backups_, keep_); }))
+            ->add_option("--keep", keep_, "Keep this many backups and delete the older ones")
             ->check(positive);
-        in_backups(add("restore", "Copies a backup to a new store, and verifies it",
+        in_backups(add("restore", "Restore a backup to a new directory and verify it",
                        [this] { return tool::restore(store_, backups_, number_); }))
-            ->add_option("--number", number_, "Which backup; without it, the newest")
+            ->add_option("--number", number_, "The backup to restore (default: the newest)")
             ->check(positive);
-        CLI::App* const list = in_backups(app.add_subcommand("backups", "Lists the backups in a directory"));
-        list->add_flag("--verify", verified_, "Also reads all their files and checks them");
+        CLI::App* const list = in_backups(app.add_subcommand("backups", "List the backups in a directory"));
+        list->add_flag("--verify", verified_, "Also check every backup for corruption");
         list->callback([this] { chosen = [this] { return tool::list_backups(backups_, verified_); }; });
     }
 
     void add_salvage() {
-        CLI::App* const salvage = add("salvage", "Copies what is readable of a damaged store, and says what is lost",
+        CLI::App* const salvage = add("salvage", "Copy the readable data from a corrupt store and report any losses",
                                       [this] { return tool::salvage(store_, to_, salvage_); });
-        salvage->add_option("TO", to_, "A new directory")->required()->check(not_empty);
+        salvage->add_option("TO", to_, "A new directory for the salvaged store")->required()->check(not_empty);
         salvage->add_option("--older-copy", salvage_.older_copy,
-                            "A restored backup, for the list of maps and tables if that is lost");
-        salvage->add_flag("--no-tables", salvage_.without_tables, "If the manifest is lost: the store has table::None")
-            ->excludes(salvage->add_flag("--no-log", salvage_.without_log,
-                                         "If the manifest is lost: the store has log::None"));
+                            "A restored backup to use if the catalogue of maps and tables is lost");
+        salvage->add_flag("--no-tables", salvage_.without_tables, "If the manifest is lost, assume table::None")
+            ->excludes(
+                salvage->add_flag("--no-log", salvage_.without_log, "If the manifest is lost, assume log::None"));
     }
 
     void add_bench() {
-        CLI::App* const bench = app.add_subcommand("bench", "Measures how fast a store is on a disk");
-        bench->add_option("DIRECTORY", store_, "Where to make a temporary store; without it, here");
-        bench->add_option("--rows", rows_, "How many rows it has")->check(positive);
-        bench->add_option("--value-bytes", value_bytes_, "How long the value of each is")->check(at_most_1_gib);
+        CLI::App* const bench = app.add_subcommand("bench", "Measure read and write throughput on a disk");
+        bench->add_option("DIRECTORY", store_, "Where to create the temporary store (default: the current directory)");
+        bench->add_option("--rows", rows_, "The number of rows to write")->check(positive);
+        bench->add_option("--value-bytes", value_bytes_, "The size of each value in bytes")->check(at_most_1_gib);
         bench->callback(
             [this] { chosen = [this] { return tool::bench(store_.empty() ? "." : store_, rows_, value_bytes_); }; });
     }
@@ -137,7 +138,7 @@ int run(int count, char** words) {
         return typed.app.exit(asked);
     } catch (const CLI::ParseError& error) {
         const bool unknown = typed.app.get_subcommands().empty() && count > 1 && words[1][0] != '-';
-        std::cerr << "kvilt: " << (unknown ? std::string("there is no command ") + words[1] : error.what())
+        std::cerr << "kvilt: " << (unknown ? std::string("unknown command: ") + words[1] : error.what())
                   << "; see kvilt --help\n";
         return misused;
     }
@@ -145,7 +146,7 @@ int run(int count, char** words) {
     std::cout.flush();
     if (done && std::cout) return 0;
     std::cerr << "kvilt: "
-              << (done ? "the output cannot be written" : tool::FrozenFiles::with_real_paths(done.error().reason()))
+              << (done ? "cannot write to standard output" : tool::FrozenFiles::with_real_paths(done.error().reason()))
               << '\n';
     return failed;
 }

@@ -34,7 +34,7 @@ Result<void> compact(const std::string& directory) {
     KVILT_TRY(store->close());
     KVILT_TRY(compacted);
     KVILT_TRY(after);
-    std::cout << "the store has " << *after << " bytes now, and had " << before << '\n';
+    std::cout << "compacted the store from " << before << " bytes to " << *after << " bytes\n";
     return {};
 }
 
@@ -46,15 +46,15 @@ Result<void> bench(const std::string& place, std::uint64_t rows, std::size_t val
     const auto speeds = measure_speeds(store.path, rows, value_bytes);
     if (!speeds) return std::unexpected(speeds.error());
     std::cout.imbue(std::locale(std::locale(), new Grouped));
-    std::cout << "in a new store in " << directory << ", with " << rows << " keys of 16 bytes and values of "
-              << value_bytes << ":\n";
+    std::cout << "temporary store in " << directory << ", " << rows << " rows, 16-byte keys, " << value_bytes
+              << "-byte values:\n";
     const auto print = [](double speed, const char* what) {
         std::cout << std::setw(14) << static_cast<std::uint64_t>(speed) << what;
     };
-    print(speeds->puts, " rows a second are written; each survives a killed process\n");
-    print(speeds->synced_puts, " rows a second are written if each must survive a power failure\n");
-    print(speeds->gets, " rows a second are read in random order, mostly from memory\n");
-    print(speeds->scanned, " rows a second are scanned\n");
+    print(speeds->puts, " rows/s  writes (survive a process crash)\n");
+    print(speeds->synced_puts, " rows/s  synced writes (survive power loss)\n");
+    print(speeds->gets, " rows/s  random reads, mostly from memory\n");
+    print(speeds->scanned, " rows/s  sequential scan\n");
     return {};
 }
 

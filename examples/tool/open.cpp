@@ -59,9 +59,9 @@ Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory
         const bool usual =
             footer->filter == kvilt::filter::Kind::locator || footer->filter == kvilt::filter::Kind::locator_wide;
         if (usual && footer->compression == kvilt::compression::Kind::none) continue;
-        return refuse(Errc::incompatible, directory + " has sorted files with " +
-                                              (usual ? "compression" : "another filter than usual") +
-                                              ", so only its program can compact it");
+        return refuse(Errc::incompatible, directory + " has SSTables that use " +
+                                              (usual ? "compression" : "a non-default filter") +
+                                              ", so you must compact it from your program");
     }
     return {};
 }
@@ -70,18 +70,17 @@ Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory
 Result<void> check_writable(kvilt::FileSystem& files, const std::string& directory, const Formats& formats,
                             const StoredPartition::Options& partition, Access access) {
     if (access == Access::write && partition.shards > 0 && !StoredPartition::Map(partition).known())
-        return refuse(Errc::incompatible, directory + " has shards with the layout " + partition.layout +
-                                              ", and only its program knows which row belongs where");
+        return refuse(Errc::incompatible,
+                      directory + " uses the shard layout " + partition.layout + ", which the tool cannot write to");
     if (format_of(formats, "log").empty())
-        return refuse(Errc::incompatible, directory + " has no log, so only its program can write to it");
+        return refuse(Errc::incompatible, directory + " has no write-ahead log, so the tool cannot write to it");
     for (std::size_t shard = 0; access == Access::compact && shard < std::max<std::size_t>(partition.shards, 1);
          ++shard)
         KVILT_TRY(check_tables(files, directory + (partition.shards > 0 ? "/shard-" + std::to_string(shard) : "")));
     const std::string first = directory + (partition.shards > 0 ? "/shard-0" : "");
     KVILT_TRY_ASSIGN(has_history, files.exists(first + "/HISTORY"));
     if (!has_history) return {};
-    return refuse(Errc::incompatible,
-                  directory + " keeps a history for its followers, which only its program continues");
+    return refuse(Errc::incompatible, directory + " keeps history for a change feed, so the tool cannot write to it");
 }
 
 } // namespace
@@ -94,11 +93,10 @@ Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& dir
     };
     if (any("log-") || any("table-"))
         return refuse(Errc::incompatible,
-                      directory + " is one shard of a store: name the directory of the whole store");
+                      directory + " is one shard of a store: pass the store's top-level directory instead");
     if (!any("shard-"))
-        return refuse(Errc::incompatible, directory + " has its shards in directories that its program has chosen, and "
-                                                      "does not say where: read a checkpoint of the store, which has "
-                                                      "all of them in one directory");
+        return refuse(Errc::incompatible, directory + " keeps its shards in custom directories, which the tool cannot "
+                                                      "locate: take a checkpoint and read that instead");
     return count_shards(format_of(formats, "partition layout"), names);
 }
 
@@ -118,7 +116,7 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access acce
     if (store || store.error() != Errc::locked || access != Access::read) return store;
     const std::string& holder = store.error().subject;
     std::cerr << "kvilt: " << holder.substr(0, holder.rfind(": "))
-              << ", so this is what it has written to its files until now\n";
+              << "; reading a snapshot of the data written so far\n";
     for (int attempts = 5;; --attempts) { // an inconsistent copy can look corrupt
         KVILT_TRY_ASSIGN(frozen, FrozenFiles::take(directory));
         store = open_files(frozen->directory(), access);
@@ -132,14 +130,15 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
     kvilt::FileSystem& files = *environment.files;
     KVILT_TRY_ASSIGN(lock, files.lock(directory, kvilt::LockMode::shared)); // keeps writers from replacing the manifest
     const auto manifest = kvilt::engine::Manifest::read(environment, directory);
-    if (!manifest && manifest.error() == Errc::not_found) return refuse(Errc::not_found, directory + " holds no store");
+    if (!manifest && manifest.error() == Errc::not_found)
+        return refuse(Errc::not_found, directory + " does not contain a store");
     if (!manifest) return std::unexpected(manifest.error());
 
     Formats formats = manifest->state().formats;
     if (const std::string replication = format_of(formats, "replication"); !replication.empty())
-        return refuse(Errc::incompatible, directory + " belongs to a store with replicas (" + replication +
-                                              "). Only its program can read it, because no single node knows what "
-                                              "counts, and back it up, with kvilt::Backups");
+        return refuse(Errc::incompatible, directory + " belongs to a replicated store (" + replication +
+                                              "). No single node has the authoritative data, so read it from your "
+                                              "program, and use kvilt::Backups to back it up");
     KVILT_TRY_ASSIGN(shards, find_shards(files, directory, formats));
     const StoredPartition::Options partition{format_of(formats, "partition layout"), shards};
     if (access != Access::read) KVILT_TRY(check_writable(files, directory, formats, partition, access));

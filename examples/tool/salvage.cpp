@@ -39,8 +39,8 @@ kvilt::Result<void> salvage(const std::string& store, const std::string& to, con
     KVILT_TRY_ASSIGN(stored, stored_formats(options.environment, from));
     if (kvilt::engine::has_format(stored, "replication"))
         return kvilt::failure(kvilt::Errc::incompatible, "salvage",
-                              from + " belongs to a ring, whose program replaces a damaged node from the other "
-                                     "replicas, with repair() or rebuild()");
+                              from + " belongs to a ring: call repair() or rebuild() from your program to restore the "
+                                     "damaged node from the other replicas");
     Layout layout{.formats = stored.empty() ? assumed_formats(choices) : stored,
                   .decompressor = Decompressor::of<AnyCompression>()};
     KVILT_TRY_ASSIGN(shards, find_shards(files, from, layout.formats));
@@ -53,8 +53,8 @@ kvilt::Result<void> salvage(const std::string& store, const std::string& to, con
     KVILT_TRY_ASSIGN(report, Salvager(std::move(layout), options).run(from, target));
     std::cout << report.to_string();
     if (stored.empty())
-        std::cout << "no manifest says how the store was composed, so the copy has "
-                  << (choices.without_log ? "no log" : "a log") << " and "
+        std::cout << "no manifest survived, so the tool assumed that the store has "
+                  << (choices.without_log ? "no WAL" : "a WAL") << " and "
                   << (choices.without_tables ? "no SSTables" : "SSTables") << "; see kvilt salvage --help\n";
     return {};
 }

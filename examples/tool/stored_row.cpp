@@ -24,7 +24,7 @@ struct MemberKey {
 std::optional<std::string> append_members(MemberKey& to, const Json& row, const SchemaPart& members) {
     for (const SchemaPart& member : members.type->parts) {
         const Json* const value = member_of(row, member.name);
-        if (value == nullptr) return "must have a member " + std::string(member.name);
+        if (value == nullptr) return "must have a field named " + std::string(member.name);
         if (auto refusal = JsonReader<KeyFormat>(to.bytes).read(*value, member)) return refusal;
         if (to.placed == 0) to.placed = to.bytes.size();
         to.has_empty |= member.type->kind == SchemaNode::Kind::optional && value->kind == Json::Kind::null;
@@ -66,7 +66,7 @@ kvilt::Result<StoredRow> Collection::read(const Json& row) const {
     const Json* const stored_key = table ? &row : member_of(row, "key");
     const Json* const stored_value = table ? &row : member_of(row, "value");
     if (!table && (stored_key == nullptr || stored_value == nullptr || row.items.size() != 2))
-        return refuse("the row", "must be {\"key\":...,\"value\":...}");
+        return refuse("row", "must be {\"key\":...,\"value\":...}");
 
     StoredRow made;
     const Shape& type = value_types_[0];
@@ -76,7 +76,7 @@ kvilt::Result<StoredRow> Collection::read(const Json& row) const {
     } else {
         kvilt::coding::append(made.row.value, type.schema);
         if (const auto refusal = JsonReader<ValueFormat>(made.row.value).read(*stored_value, type.type.root()))
-            return refuse(table ? "the row" : "value", *refusal);
+            return refuse(table ? "row" : "value", *refusal);
     }
 
     made.row.key = prefix;
@@ -88,14 +88,14 @@ kvilt::Result<StoredRow> Collection::read(const Json& row) const {
             return refuse("key", *refusal);
     } else {
         MemberKey members{made.row.key};
-        if (const auto refusal = append_members(members, row, key_type_.root())) return refuse("the row", *refusal);
+        if (const auto refusal = append_members(members, row, key_type_.root())) return refuse("row", *refusal);
         kvilt::append_placed_bytes(members.bytes, members.placed);
         made.row.key = std::move(members.bytes);
     }
     for (const IndexOfTable& index : indexes) {
         KVILT_TRY_ASSIGN(shape, kvilt::typed::SchemaTree::parse(index.members));
         MemberKey members{index.prefix};
-        if (const auto refusal = append_members(members, row, shape.root())) return refuse("the row", *refusal);
+        if (const auto refusal = append_members(members, row, shape.root())) return refuse("row", *refusal);
         made.entries.push_back(entry_of(index, std::move(members), kvilt::Bytes(made.row.key).substr(prefix.size())));
     }
     return made;

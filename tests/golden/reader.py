@@ -78,8 +78,8 @@ def frames(data, identity, number, at=64):
 def header(data, kind, path):
     """Returns (number, identity) of a log segment or manifest."""
     need(len(data) >= 64 and data[:8] == b"kvilt" + kind, f"{path} has no header")
-    need(u64(data, 40) == xxh3(data[:40]) and not any(data[48:64]), f"{path} has a damaged header")
-    need(u32(data, 8) in ((1, 2, 3) if kind == b"man" else (1,)), f"{path} is of format version {u32(data, 8)}")
+    need(u64(data, 40) == xxh3(data[:40]) and not any(data[48:64]), f"{path} has a corrupt header")
+    need(u32(data, 8) in ((1, 2, 3) if kind == b"man" else (1,)), f"{path} has unknown format version {u32(data, 8)}")
     return u32(data, 12), u64(data, 16)
 
 
@@ -109,8 +109,8 @@ def table_entry(data):
     if at < len(data):  # docs/formats/expiry.md
         first, at = varint(data, at)
         quarter, at = varint(data, at)
-        need(0 < first and (quarter == 0 or first <= quarter), "the deadlines of a table are malformed")
-    need(at == len(data), "an entry of a table is malformed")
+        need(0 < first and (quarter == 0 or first <= quarter), "the manifest has invalid deadlines for an SSTable")
+    need(at == len(data), "the manifest has a malformed SSTable entry")
     return dict(zip("number level run bytes entries tombstones lowest highest first last".split(), fields + keys))
 
 
@@ -121,7 +121,7 @@ def range_tombstone(data):
         size, at = varint(data, at)
         keys.append(data[at : at + size])
         at += size
-    need(at == len(data), "an entry of a range tombstone is malformed")
+    need(at == len(data), "the manifest has a malformed range tombstone")
     return sequence, *keys
 
 
@@ -129,14 +129,14 @@ class Manifest:
     def __init__(self, directory):
         current = (directory / "CURRENT").read_text()
         name = current.partition(" ")[0]
-        need(current == f"{name} {xxh3(name.encode()):016x}\n", f"{directory}/CURRENT is damaged")
+        need(current == f"{name} {xxh3(name.encode()):016x}\n", f"{directory}/CURRENT is corrupt")
         data = (directory / name).read_bytes()
         number, self.identity = header(data, b"man", name)
-        need(name == f"manifest-{number:06}", f"{name} is not what its header says")
+        need(name == f"manifest-{number:06}", f"the header of {name} has a different manifest number")
         self.formats, self.sequence, self.tables, self.sealed, self.unlisted_from, self.freed = {}, 0, {}, {}, 1, set()
         self.range_tombstones = {}
         edits = list(frames(data, self.identity, number))
-        need(edits and not any(data[edits[-1][2] :]), f"{name} has a damaged frame")
+        need(edits and not any(data[edits[-1][2] :]), f"{name} has a corrupt frame")
         for _, records, _ in edits:
             self.apply([(record[3].decode(), record[4]) for record in records])
 
@@ -179,8 +179,8 @@ def log_frames(directory, manifest):
     counted, expected = [], manifest.unlisted_from
     for number, end in sorted(manifest.sealed.items()):
         found = list(frames(files[number][:end], manifest.identity, number))
-        need(found[-1][2] if found else 64 == end, f"segment {number} is damaged")
-        need(not found or found[-1][2] == end, f"segment {number} is damaged")
+        need(found[-1][2] if found else 64 == end, f"segment {number} is corrupt")
+        need(not found or found[-1][2] == end, f"segment {number} is corrupt")
         counted += found
     while expected in files or expected in manifest.freed:
         if expected not in manifest.freed and expected not in manifest.sealed:
@@ -203,7 +203,7 @@ def time_in(directory, manifest):
         return None
     data = (directory / "CLOCK").read_bytes()
     times = [u64(data, at) for at in (0, 512) if u64(data, at + 8) == xxh3(data[at : at + 8], at)]
-    need(times and len(data) == 1024, f"{directory}/CLOCK is damaged")
+    need(times and len(data) == 1024, f"{directory}/CLOCK is corrupt")
     return max(times)
 
 
@@ -220,7 +220,7 @@ def block_entries(body, count, skip):
     entries, at = [], 0
     offsets = struct.unpack_from(f"<{count}H", body, heads + 8 * count)
     for i in range(count):
-        need(offsets[i] * 8 == at, "an entry of a block is not where it should be")
+        need(offsets[i] * 8 == at, "a block has a wrong entry offset")
         word, at = varint(body, at)
         value_bytes, at = varint(body, at)
         sequence, at = varint(body, at)
@@ -232,8 +232,8 @@ def block_entries(body, count, skip):
         at = round_up(at + value_bytes, 8)
         head = key[skip : skip + 8]
         head += bytes(8 - len(head))
-        need(u64(body, heads + 8 * i) == int.from_bytes(head, "big"), "a head of a block is wrong")
-    need(at == heads, "a block has bytes between entries and heads")
+        need(u64(body, heads + 8 * i) == int.from_bytes(head, "big"), "a key head in a block does not match its key")
+    need(at == heads, "a block has stray bytes between its entries and its key heads")
     return entries
 
 
@@ -267,21 +267,21 @@ def table_entries(directory, table, identity):
     path = directory / f"table-{table['number']:06}"
     data = path.read_bytes()
     foot = len(data) - 96
-    need(foot >= 0 and data[foot : foot + 12] == b"kvilttbl\1\0\0\0", f"{path} is no table of version 1")
-    need(u64(data, foot + 88) == xxh3(data[foot : foot + 88]), f"{path} has a damaged footer")
+    need(foot >= 0 and data[foot : foot + 12] == b"kvilttbl\1\0\0\0", f"{path} is not a version 1 SSTable")
+    need(u64(data, foot + 88) == xxh3(data[foot : foot + 88]), f"{path} has a corrupt footer")
     compression, number, own_identity = data[foot + 13], u64(data, foot + 16), u64(data, foot + 24)
     own = (compression, number, own_identity) == (0, table["number"], identity)
-    need(own, f"{path} is another file, or compressed")
+    need(own, f"{path} is compressed, or its footer has the wrong file number or store identity")
     sizes = struct.unpack_from("<4Q", data, foot + 32)
     seed, at = mix(identity, number), round_up(sizes[0], 64)
-    need(not any(data[sizes[0] : at]), f"{path} has no zeros before the filter")
+    need(not any(data[sizes[0] : at]), f"{path} has nonzero padding before the filter")
     sections = []
     for i in range(3):
         section = data[at : at + sizes[i + 1]]
-        need(xxh3(section, mix(seed, at)) == u64(data, foot + 64 + 8 * i), f"{path} has a damaged section")
+        need(xxh3(section, mix(seed, at)) == u64(data, foot + 64 + 8 * i), f"{path} has a corrupt section")
         sections.append(section)
         at += sizes[i + 1]
-    need(at == foot and len(data) == table["bytes"], f"{path} has another length")
+    need(at == foot and len(data) == table["bytes"], f"{path} has the wrong size")
     filter_, index, properties = sections
     blocks = u32(index, len(index) - 16)
     starts = [u64(index, 16 * i + 8) for i in range(blocks)]
@@ -292,9 +292,9 @@ def table_entries(directory, table, identity):
         body_bytes, payload_bytes, same_count, same_skip, packed, zero, checksum = struct.unpack_from(
             "<IIHBBIQ", data, end - 24
         )
-        need(checksum == xxh3(data[start : end - 8], mix(seed, start)), f"{path} has a damaged block")
-        need((same_count, same_skip, packed, zero) == (count, skip, 0, 0), f"{path}: index and block differ")
-        need(body_bytes == payload_bytes == end - 24 - start, f"{path}: a block has another length")
+        need(checksum == xxh3(data[start : end - 8], mix(seed, start)), f"{path} has a corrupt block")
+        need((same_count, same_skip, packed, zero) == (count, skip, 0, 0), f"{path}: a block does not match the index")
+        need(body_bytes == payload_bytes == end - 24 - start, f"{path}: a block has the wrong length")
         for key, sequence, kind, stamp, value, offset in block_entries(data[start : start + body_bytes], count, skip):
             entries.append((key, sequence, kind, stamp, value))
             places.setdefault(key, start + offset)
@@ -302,12 +302,12 @@ def table_entries(directory, table, identity):
     need(order == sorted(set(order)), f"{path} is not sorted")
     tombstones = sum(kind == TOMBSTONE for _, _, kind, *_ in entries)
     found = (len(entries), tombstones, min(e[1] for e in entries), max(e[1] for e in entries))
-    need(found == struct.unpack_from("<4Q", properties), f"{path} has other properties")
+    need(found == struct.unpack_from("<4Q", properties), f"{path}: the properties do not match the entries")
     found += (len(data), entries[0][0], entries[-1][0])
     listed = tuple(table[k] for k in "entries tombstones lowest highest bytes first last".split())
-    need(found == listed, f"{path}: the manifest says something else of it")
+    need(found == listed, f"{path} does not match its manifest entry")
     for key, place in places.items():
-        need(in_filter(data[foot + 12], filter_, xxh3(key), place), f"{path}: its filter has not the key {key}")
+        need(in_filter(data[foot + 12], filter_, xxh3(key), place), f"{path}: key {key} is missing from the filter")
     return entries
 
 
@@ -350,7 +350,8 @@ class Shard:
                     erased[sequence] = (key, value)
                 else:
                     offer(key, sequence, what, stamp, value)
-        need(not erased or "range tombstones" in self.manifest.formats, "the manifest announces no erased ranges")
+        declared = "range tombstones" in self.manifest.formats
+        need(not erased or declared, "the store has range tombstones, but its manifest does not declare them")
 
         def hidden(key, own):
             ranges = [(first, end) for sequence, (first, end) in erased.items() if own < sequence]
@@ -383,8 +384,8 @@ def main():
     expected = Path(sys.argv[2]).read_text().splitlines()
     for read, wanted in zip(lines, expected):
         need(read == wanted, f"read      {read}\nexpected  {wanted}")
-    need(len(lines) == len(expected), f"{len(lines)} pairs were read, {len(expected)} are expected")
-    print(f"{len(lines)} pairs, as expected")
+    need(len(lines) == len(expected), f"read {len(lines)} entries, expected {len(expected)}")
+    print(f"all {len(lines)} entries match")
 
 
 if __name__ == "__main__":

@@ -15,4 +15,4 @@ foreach(word mutex pthread std::thread File Mapping DirectoryLock Manifest Table
         message(FATAL_ERROR "the hash cache's object mentions '${word}':\n  ${found}")
     endif()
 endforeach()
-message(STATUS "no mutex, no file, no table")
+message(STATUS "The object contains no mutex, file or SSTable code")

@@ -38,7 +38,7 @@ execute_process(COMMAND ${VCPKG} install "kvilt[lz4,zstd,etcd,redis]" --triplet 
     WORKING_DIRECTORY ${OUT} OUTPUT_VARIABLE output ERROR_VARIABLE output RESULT_VARIABLE code)
 message("${output}")
 if(NOT code EQUAL 0 OR output MATCHES "post-build check problem")
-    message(FATAL_ERROR "vcpkg does not accept the port")
+    message(FATAL_ERROR "vcpkg rejected the port")
 endif()
 
 run(${CMAKE_COMMAND} -S ${CMAKE_CURRENT_LIST_DIR}/test_package -B program -D CMAKE_CXX_STANDARD=23

@@ -128,7 +128,7 @@ TEST_CASE("a failover may restore an older value but cause no other anomaly") {
 
     CHECK(judge("w1 r1 w2 w3 w4 r4 r4 r1 r1").starts_with("older than a failover allows"));
     CHECK(judge("w1 r1 w2 w3 w4 r4 r4 r0 r0").starts_with("older than a failover allows"));
-    CHECK(judge("w1 r1 w2 w3 w4 r7 r4 r4 r4").find("whose write had not begun") != std::string::npos);
+    CHECK(judge("w1 r1 w2 w3 w4 r7 r4 r4 r4").find("no write of that value had started") != std::string::npos);
     CHECK(judge("w1 r1 w2 r0 w4 r4 r4 r4 r4") != "");
     CHECK(judge("w1 r1 w2 w3 w4 r4 r4 r2 r3").starts_with("after the failover"));
     CHECK(judge("w1 r1 w2 w3 w4 r4 r4 r2 w5 r2").starts_with("after the failover"));

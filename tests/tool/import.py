@@ -44,9 +44,10 @@ def check_table(tool):
     jobs.append({"id": 2**64 - 1, "request": "request 3", "state": 1, "due": 5, "attempts": 0})
     check([jobs[3], jobs[-1]], jobs)
     jobs[5] |= {"due": 77}
-    check([jobs[5], jobs[6] | {"request": "another"}], jobs, "row 2: another row has the same {request:string,}")
-    check([{"id": 1}], jobs, "row 1: the row must have a member request")
-    check([jobs[0] | {"state": 256}], jobs, "row 1: the row.state must be an enum of uint8_t, and not 256")
+    duplicate = jobs[6] | {"request": "another"}
+    check([jobs[5], duplicate], jobs, "input row 2: duplicate value in unique index {request:string,}")
+    check([{"id": 1}], jobs, "input row 1: row must have a field named request")
+    check([jobs[0] | {"state": 256}], jobs, "input row 1: row.state must be an enum of uint8_t, got 256")
 
 
 def check_unreadable(tool):
@@ -54,7 +55,7 @@ def check_unreadable(tool):
     directory = os.open(".", os.O_RDONLY)
     done = subprocess.run([tool, "import", "office", "jobs"], stdin=directory, capture_output=True, check=False)
     os.close(directory)
-    need(done.returncode == 1 and b"cannot be read to its end" in done.stderr, f"import of a directory: {done}")
+    need(done.returncode == 1 and b"cannot read standard input" in done.stderr, f"import of a directory: {done}")
 
 
 def check_map(tool, first_program):
@@ -117,12 +118,12 @@ def check_compact(tool, golden):
         shutil.copytree(golden / "present" / name, f"compacted {name}")
         before = run(tool, "scan", f"compacted {name}", "-")
         code, out, err = run(tool, "compact", f"compacted {name}")
-        need(code == 0 and "bytes now" in out, f"compact {name} says {out}{err}")
+        need(code == 0 and "compacted the store" in out, f"compact {name} says {out}{err}")
         need(run(tool, "scan", f"compacted {name}", "-") == before, f"compact has changed {name}")
     shutil.copytree(golden / "present/tree", "refused")
     names = sorted(os.listdir("refused"))
     code, _, err = run(tool, "compact", "refused")
-    need(code == 1 and "another filter than usual, so only its program can compact it" in err, f"tree: {err}")
+    need(code == 1 and "a non-default filter, so you must compact it from your program" in err, f"tree: {err}")
     need(sorted(os.listdir("refused")) == names, "a store that is not compacted was changed")
 
 

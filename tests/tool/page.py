@@ -30,8 +30,8 @@ def run(command, place, tool):
 def without_sizes(text):
     """How many bytes a store takes may change, and so does the time."""
     text = re.sub(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d", "TIME", text)
-    text = re.sub(r" *[\d,]+ rows a second", " N rows a second", text)
-    return re.sub(r" *\d+( *bytes| are new|(?= +\d+$)|$)", " N\\1", text, flags=re.MULTILINE)
+    text = re.sub(r" *[\d,]+ rows/s", " N rows/s", text)
+    return re.sub(r" *\d+( *bytes|(?= +\d+$)|$)", " N\\1", text, flags=re.MULTILINE)
 
 
 def check_sessions(page, place, tool, store):

@@ -103,7 +103,8 @@ KVILT_DECL Result<void> MemoryWorld::flip(const std::string& path, std::uint64_t
                          content.flip(offset, static_cast<char>(mask));
                          return true;
                      }));
-    if (!inside) return failure(Errc::invalid_argument, "flip", path + " is shorter: flip a byte inside it");
+    if (!inside)
+        return failure(Errc::invalid_argument, "flip", path + " is too short: choose an offset within the file");
     return {};
 }
 

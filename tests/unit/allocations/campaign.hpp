@@ -46,7 +46,7 @@ public:
         }
         if (broken.empty()) broken = harness_.close();
         if (broken.empty())
-            broken = harness_.check_durable(world_, harness_.history().content(), "what was there at a clean close");
+            broken = harness_.check_durable(world_, harness_.history().content(), "the data in a cleanly closed store");
         return broken.empty() ? broken
                               : broken + "; last, allocation " + std::to_string(nth_) + " of " + call_ + " failed";
     }
@@ -202,7 +202,7 @@ private:
 
     std::string check(MemoryWorld& world, bool power_lost) {
         auto store = harness_.reopen(world);
-        if (!store) return "opening fails: " + store.error().message();
+        if (!store) return "open fails: " + store.error().message();
         sim::CommitCounts commits;
         return harness_.check(*store, power_lost, commits);
     }

@@ -110,7 +110,7 @@ TEST_CASE("a user-defined key codec works alone and inside composite keys") {
 
 TEST_CASE("the laws catch a codec that breaks the order") {
     CHECK(laws::check_key_codec(std::vector<Backward>{{1}, {256}})
-              .starts_with("the bytes of keys are not in the order of the keys"));
+              .starts_with("the encoding does not preserve the order of keys"));
 }
 
 TEST_CASE("types without a codec cannot be keys") {

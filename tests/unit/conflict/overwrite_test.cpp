@@ -20,5 +20,6 @@ TEST_CASE("Overwrite adds no bytes and has a total order") {
 }
 
 TEST_CASE("the laws reject a policy with neither stamps nor a total order") {
-    CHECK(laws::check_conflict<Undecided>() == "without a stamp there is no join, so there must be a total order");
+    CHECK(laws::check_conflict<Undecided>() ==
+          "a policy without stamps cannot join cells, so total_order must be true");
 }

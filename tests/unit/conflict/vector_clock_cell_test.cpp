@@ -62,8 +62,8 @@ std::string check_hostile(const OwnedCell& hostile, const OwnedCell& good) {
     if (!wrong.empty()) return wrong;
     const auto left = Clock::write(&cell, Clock::context(good.cell()), {.node = {1}, .incarnation = 1, .time = 1 << 20},
                                    Kind::put, "v", scratch);
-    if (left && !Clock::covers(*left, cell)) return "a write does not cover the present cell";
-    return left && !Clock::well_formed(*left) ? "a write returns a cell that is not well formed" : "";
+    if (left && !Clock::covers(*left, cell)) return "a write does not cover the current cell";
+    return left && !Clock::well_formed(*left) ? "write() returns a malformed cell" : "";
 }
 
 } // namespace

@@ -117,7 +117,7 @@ TEST_CASE("the checker catches a node that loses writes and rejoins with its old
         if (std::string said = harness.run(); !said.empty()) wrong = said, ++found;
     }
     CHECK(found > 20);
-    CHECK(wrong.find("vanished, though no write that knew it replaced it") != std::string::npos);
+    CHECK(wrong.find("was lost, although no later write superseded it") != std::string::npos);
 }
 
 TEST_CASE("LastWriteWins and Version converge under faults and count lost writes") {
@@ -129,11 +129,11 @@ TEST_CASE("LastWriteWins and Version converge under faults and count lost writes
 }
 
 TEST_CASE("wrong implementations are detected") {
-    CHECK(found<DropsADot>().find("vanished") != std::string::npos);
-    CHECK(found<PrunesAnEntry>().find("is there, though a write replaced it") != std::string::npos);
+    CHECK(found<DropsADot>().find("was lost") != std::string::npos);
+    CHECK(found<PrunesAnEntry>().find("survives, although a later write superseded it") != std::string::npos);
     CHECK(found<EraseForgets>().starts_with("a write does not cover its context"));
-    CHECK(found<Undotted>().find("vanished") != std::string::npos);
-    CHECK(found<DropsTheValue>().find("vanished") != std::string::npos);
+    CHECK(found<Undotted>().find("was lost") != std::string::npos);
+    CHECK(found<DropsTheValue>().find("was lost") != std::string::npos);
 }
 
 TEST_CASE("a thousand interleaved racing writes leave at most two siblings") {

@@ -260,7 +260,8 @@ TEST_CASE("the merge laws catch incorrect merge functions") {
     CHECK(laws::check_merge<Union>(samples) == "");
     CHECK(laws::check_merge<Concatenation>({"a", "b"}) == "merge is not idempotent: \"a\"");
     CHECK(laws::check_merge<First>(samples) == "merge is not commutative: \"\" \"a\"");
-    CHECK(laws::check_merge<Mean>({"xx", "xxxxxx"}) == "merging an input again changes the merge: \"xx\" \"xxxxxx\"");
+    CHECK(laws::check_merge<Mean>({"xx", "xxxxxx"}) ==
+          "merging the result with one of its inputs changes it: \"xx\" \"xxxxxx\"");
 }
 
 TEST_CASE("VectorClock satisfies the laws with and without a merge function") {

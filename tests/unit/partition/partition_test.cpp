@@ -161,9 +161,10 @@ TEST_CASE("all partitions satisfy the laws") {
 }
 
 TEST_CASE("the laws catch a partition that falsely claims to be ordered") {
-    CHECK(laws::check_partition<FalselyOrdered>({}, seed()).starts_with("a lower key is in a higher shard"));
+    CHECK(laws::check_partition<FalselyOrdered>({}, seed())
+              .starts_with("an ordered map places a smaller key in a later shard"));
     CHECK(laws::check_partition<Zigzag>({.splits = {"b", "c"}, .nodes = 2}, seed())
-              .starts_with("a lower shard is on a higher owner"));
+              .starts_with("an earlier shard is owned by a later node"));
 }
 
 TEST_CASE("the laws catch wrong owners as well as wrong orders and replicas") {
@@ -172,13 +173,13 @@ TEST_CASE("the laws catch wrong owners as well as wrong orders and replicas") {
     CHECK(violation_of<OwnerNotFirst>().starts_with("the preference list of a shard does not begin with its owner"));
     CHECK(violation_of<NodeTwice>().starts_with("the preference list of a shard does not contain every node once"));
     CHECK(violation_of<NodeMissing>().starts_with("the preference list of a shard does not contain every node once"));
-    CHECK(violation_of<AppendsToOrder>().starts_with("a shard has two preference lists"));
-    CHECK(violation_of<Unstable>().starts_with("the layout differs for the same options"));
+    CHECK(violation_of<AppendsToOrder>().starts_with("a shard's preference list is not deterministic"));
+    CHECK(violation_of<Unstable>().starts_with("identical options produce different layouts"));
     CHECK(violation_of<IgnoresSites>({.nodes = spread_out()})
               .starts_with("the replicas of a shard are on too few sites"));
     CHECK(violation_of<IgnoresSites>({.nodes = {{.rack = "a"}, {.rack = "a"}, {.rack = "b"}}})
               .starts_with("the replicas of a shard are in too few racks"));
-    CHECK(violation_of<TooFewNodes>({.shards = 1}).starts_with("there are fewer nodes than copies"));
+    CHECK(violation_of<TooFewNodes>({.shards = 1}).starts_with("there are fewer nodes than replicas"));
 }
 
 TEST_CASE("replica placement prefers new sites then new racks then the fewest replicas") {

@@ -200,17 +200,17 @@ TEST_CASE("malformed JSON is rejected") {
 }
 
 TEST_CASE("JSON of the wrong type is rejected with its location") {
-    CHECK(refusal_of("i8", "128") == "must be an int8_t, and not 128");
-    CHECK(refusal_of("u64", "-1") == "must be a uint64_t, and not -1");
-    CHECK(refusal_of("u64", "18446744073709551616") == "must be a uint64_t, and not 18446744073709551616");
-    CHECK(refusal_of("i32", "1.5") == "must be an int32_t, and not 1.5");
+    CHECK(refusal_of("i8", "128") == "must be an int8_t, got 128");
+    CHECK(refusal_of("u64", "-1") == "must be a uint64_t, got -1");
+    CHECK(refusal_of("u64", "18446744073709551616") == "must be a uint64_t, got 18446744073709551616");
+    CHECK(refusal_of("i32", "1.5") == "must be an int32_t, got 1.5");
     CHECK(refusal_of("{a:sequence((string,bool,)),}", R"({"a":[["x",true],["y",1]]})") ==
-          ".a[1][1] must be true or false, and not 1");
-    CHECK(refusal_of("{a:i8,}", "{}") == "must have a member a");
-    CHECK(refusal_of("{a:i8,}", R"({"a":1,"b":2})") == "must have no member b");
-    CHECK(refusal_of("{a:i8,}", R"({"a":1,"a":2})") == "must have each member once");
-    CHECK(refusal_of("set(i8)", "[1,2,1]") == "must not have the same key twice");
-    CHECK(refusal_of("optional(optional(i8))", "1") == "must be null or an array of one, and not 1");
+          ".a[1][1] must be true or false, got 1");
+    CHECK(refusal_of("{a:i8,}", "{}") == "must have a field named a");
+    CHECK(refusal_of("{a:i8,}", R"({"a":1,"b":2})") == "must not have a field named b");
+    CHECK(refusal_of("{a:i8,}", R"({"a":1,"a":2})") == "must not have duplicate fields");
+    CHECK(refusal_of("set(i8)", "[1,2,1]") == "must not have duplicate keys");
+    CHECK(refusal_of("optional(optional(i8))", "1") == "must be null or an array of length 1, got 1");
 }
 
 TEST_CASE("corrupt bytes of any schema are rejected or printed safely") {

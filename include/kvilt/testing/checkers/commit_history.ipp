@@ -30,7 +30,7 @@ KVILT_DECL std::string difference(const Content& wanted, const Content& found) {
         const auto a = wanted.find(key);
         const auto b = found.find(key);
         if (a != wanted.end() && b != found.end() && a->second == b->second) return {};
-        return "key \"" + key + "\" has " + shown(found, key) + " in place of " + shown(wanted, key);
+        return "key \"" + key + "\" has " + shown(found, key) + " instead of " + shown(wanted, key);
     };
     for (const auto& pair : wanted)
         if (std::string text = check(pair.first); !text.empty()) return text;
@@ -97,7 +97,7 @@ KVILT_DECL std::string CommitHistory::check(const Content& found, const CommitCo
     }
     for (const Commit& commit : commits_)
         if (const std::size_t there = commit.parts_within(commits); there != 0 && there != commit.parts.size())
-            return "a batch over " + std::to_string(commit.parts.size()) + " shards was recovered in only " +
+            return "a batch spanning " + std::to_string(commit.parts.size()) + " shards was recovered in only " +
                    std::to_string(there) + " of them";
     return {};
 }
@@ -144,11 +144,11 @@ KVILT_DECL std::string CommitHistory::explain(const Content& found, std::size_t 
         consider();
     }
     std::string text = states_.size() == 1 ? "" : "shard " + std::to_string(shard) + ": ";
-    text += "the recovered content is not the state after any commit from " + std::to_string(least) + " to " +
-            std::to_string(most) + ", but ";
-    if (distance_nearest == 0) return text + "that after commit " + std::to_string(nearest);
-    return text + std::to_string(distance_nearest) + " keys from that after commit " + std::to_string(nearest) + ": " +
-           difference(wanted, here);
+    text += "the recovered data does not match the state after any commit from " + std::to_string(least) + " to " +
+            std::to_string(most) + "; ";
+    if (distance_nearest == 0) return text + "it matches commit " + std::to_string(nearest);
+    return text + "the closest is commit " + std::to_string(nearest) + ", which differs in " +
+           std::to_string(distance_nearest) + " keys: " + difference(wanted, here);
 }
 
 KVILT_DECL std::size_t CommitHistory::distance_of(const Content& a, const Content& b) {

@@ -106,8 +106,8 @@ private:
         const Operations known = prefix(operations, by_end, good);
         search_.run(known, options_.states_max);
         std::string text = "not linearizable: " + text_of(operations[by_end[bad - 1]]) +
-                           ": no order of the operations that began before its end allows this answer; without it, "
-                           "this order is valid:";
+                           ": no ordering of the operations that started before it finished explains this result. "
+                           "Without it, this order is valid:";
         for (const std::size_t n : search_.order()) text += "\n    " + text_of(known[n]);
         return text;
     }

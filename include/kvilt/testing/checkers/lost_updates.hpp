@@ -40,9 +40,11 @@ inline std::string check_lost_updates(const SiblingOperations& operations, const
             return "lost update: " + text_of(*write) +
                    ", but the value is missing at the end, and no write that had seen it replaced it";
     for (const ValueId value : kept) {
-        if (writes.find(value) == nullptr) return "at the end there is " + text_of(value) + ", which was never written";
+        if (writes.find(value) == nullptr)
+            return "the final state contains " + text_of(value) + ", which was never written";
         if (const auto gone = replaced.find(value); gone != replaced.end())
-            return "at the end there is " + text_of(value) + " again, after " + text_of(*gone->second);
+            return "the final state contains " + text_of(value) +
+                   ", which was superseded by: " + text_of(*gone->second);
     }
     return {};
 }

@@ -20,13 +20,13 @@ KVILT_DECL std::string text_of(const Operation& operation) {
         break;
     case compare_and_set:
         text += " sets " + text_of(operation.expected) + " to " + text_of(operation.value);
-        if (!operation.swapped) text += " without success";
+        if (!operation.swapped) text += " (comparison failed)";
         break;
     }
-    if (operation.version != 0) text += " of version " + std::to_string(operation.version);
+    if (operation.version != 0) text += " at version " + std::to_string(operation.version);
     text += ", from " + std::to_string(operation.start_us) + " us";
     if (operation.outcome == Operation::Outcome::failed) return text + ", failed";
-    if (operation.outcome == Operation::Outcome::unknown) return text + ", without answer";
+    if (operation.outcome == Operation::Outcome::unknown) return text + ", no response";
     return text + " to " + std::to_string(operation.end_us) + " us";
 }
 
@@ -35,7 +35,8 @@ KVILT_DECL std::string malformed(const Operations& operations, bool once) {
     for (const Operation& operation : operations) {
         const bool valued =
             operation.kind == Operation::Kind::write || operation.kind == Operation::Kind::compare_and_set;
-        if (valued && operation.value == no_value) return text_of(operation) + ": value 0 stands for absence";
+        if (valued && operation.value == no_value)
+            return text_of(operation) + ": value 0 is reserved for an absent key";
         if (operation.outcome == Operation::Outcome::ok && operation.end_us < operation.start_us)
             return text_of(operation) + ": it ends before it starts";
         if (valued && operation.swapped && operation.outcome != Operation::Outcome::failed)
@@ -44,8 +45,9 @@ KVILT_DECL std::string malformed(const Operations& operations, bool once) {
     if (!once) return {};
     std::sort(written.begin(), written.end());
     const auto twice = std::adjacent_find(written.begin(), written.end());
-    return twice == written.end() ? ""
-                                  : "value " + text_of(*twice) + " is written twice, which this check cannot judge";
+    return twice == written.end()
+               ? ""
+               : "value " + text_of(*twice) + " is written twice, but this checker requires unique values";
 }
 
 KVILT_DECL Recorder::Ticket Recorder::begin(const std::string& key, Operation operation, std::uint64_t now_us) {

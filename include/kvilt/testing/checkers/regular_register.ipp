@@ -45,7 +45,7 @@ KVILT_DECL std::string check_versions(const Operations& operations) {
         for (; ended != by_end.end() && (*ended)->operation()->before(*write->operation()); ++ended)
             if (greatest == nullptr || greatest->version() < (*ended)->version()) greatest = *ended;
         if (greatest != nullptr && greatest->version() >= write->version())
-            return "versions run backwards: " + write->text() + ", but before that " + greatest->text();
+            return "versions go backward: " + write->text() + ", but earlier " + greatest->text();
     }
     return {};
 }

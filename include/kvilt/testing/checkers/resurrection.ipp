@@ -21,7 +21,7 @@ KVILT_DECL std::string check_resurrection(const SiblingOperations& operations) {
         if (each.operation.kind != Operation::Kind::read || each.operation.outcome != Operation::Outcome::ok) continue;
         for (const ValueId value : each.values)
             if (const auto found = erased.find(value); found != erased.end() && found->second->before(each.operation))
-                return "resurrection: " + text_of(each) + ", but before that " + text_of(*found->second);
+                return "resurrection: " + text_of(each) + ", but earlier " + text_of(*found->second);
     }
     return {};
 }

@@ -12,9 +12,8 @@ KVILT_DECL SerializationGraph::SerializationGraph(const std::vector<CommittedTra
             writers_[write.version] = one;
             const auto [other, first] = successors_.emplace(std::pair(write.key, write.replaced), one);
             if (!first && violation_.empty())
-                violation_ = "lost update: " + name(other->second) + " and " + name(one) +
-                             " have both replaced version " + std::to_string(write.replaced) + " of key " +
-                             std::to_string(write.key);
+                violation_ = "lost update: " + name(other->second) + " and " + name(one) + " both replaced version " +
+                             std::to_string(write.replaced) + " of key " + std::to_string(write.key);
         }
     edges_.resize(all_.size());
     for (std::size_t one = 0; one < all_.size(); ++one) add_edges(one);
@@ -52,8 +51,8 @@ KVILT_DECL void SerializationGraph::add_edges(std::size_t one) {
         if (const auto writer = writers_.find(version); writer != writers_.end())
             add_edge(writer->second, one, {"wrote", key, "before it was read by"});
         else if (version != 0 && violation_.empty())
-            violation_ = "dirty read: " + name(one) + " has read version " + std::to_string(version) + " of key " +
-                         std::to_string(key) + ", which no transaction has committed";
+            violation_ = "dirty read: " + name(one) + " read version " + std::to_string(version) + " of key " +
+                         std::to_string(key) + ", which no transaction committed";
         if (const auto next = successors_.find(std::pair(key, version)); next != successors_.end())
             add_edge(one, next->second, {"read", key, "before it was written by"});
     }

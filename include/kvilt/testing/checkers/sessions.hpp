@@ -39,7 +39,7 @@ inline std::string check_sessions(const Operations& operations, const SessionGua
             if (!WriteHistory::is_read(*operation)) continue;
             const auto all = [](const WriteEvent&) { return true; };
             if (std::string violation = write_history.contradiction(*operation, known, all); !violation.empty())
-                return "a session reads older data than before: " + violation;
+                return "a session reads stale data: " + violation;
             const std::vector<WriteEvent> found = write_history.visible_to(*operation);
             if (guarantees.monotonic_reads && found.size() == 1) known.push_back(found.front());
         }

@@ -25,7 +25,7 @@ public:
     // Compares versions if both are known. Otherwise this event is newer if the other ended before it started.
     KVILT_DECL bool newer_than(const WriteEvent& other) const noexcept;
 
-    std::string text() const { return operation_ == nullptr ? "the beginning" : text_of(*operation_); }
+    std::string text() const { return operation_ == nullptr ? "the initial state" : text_of(*operation_); }
 
 private:
     const Operation* operation_ = nullptr;
@@ -57,7 +57,7 @@ public:
     template <class Known>
     std::string contradiction(const Operation& read, const std::vector<WriteEvent>& known, Known&& is_known) const {
         const std::vector<WriteEvent> candidates = visible_to(read);
-        if (candidates.empty()) return text_of(read) + ", whose write had not begun";
+        if (candidates.empty()) return text_of(read) + ", but no write of that value had started";
         const WriteEvent* newer = nullptr;
         for (const WriteEvent& candidate : candidates) {
             newer = nullptr;
@@ -65,7 +65,7 @@ public:
                 if (is_known(source) && source.newer_than(candidate)) newer = &source;
             if (newer == nullptr) return {};
         }
-        return text_of(read) + ", but before that " + newer->text();
+        return text_of(read) + ", but earlier " + newer->text();
     }
 
     // Writes with a value, ordered by value.

@@ -35,8 +35,8 @@ KVILT_DECL WriteHistory::WriteHistory(const Operations& operations) {
         const auto found = writes_.find(operation.value);
         if (!is_read(operation) || operation.version == 0 || found == writes_.end()) continue;
         if (operation.version != found->second.version())
-            violation_ =
-                text_of(operation) + ", but the version of that value is " + std::to_string(found->second.version());
+            violation_ = text_of(operation) + ", but that value was written at version " +
+                         std::to_string(found->second.version());
     }
 }
 

@@ -60,18 +60,18 @@ std::string check_key_codec(const std::vector<T>& samples, std::uint64_t seed = 
     };
     for (std::size_t a = 0; a < samples.size(); ++a) {
         const auto decoded = detail::decode_exactly<Codec>(encoded[a]);
-        if (!decoded) return violation("a key does not decode: " + decoded.error().message(), a, a);
+        if (!decoded) return violation("an encoded key fails to decode: " + decoded.error().message(), a, a);
         if (less(*decoded, samples[a]) || less(samples[a], *decoded))
-            return violation("a key decodes to another", a, a);
+            return violation("a key changes in an encode/decode round trip", a, a);
         for (std::size_t b = 0; b < samples.size(); ++b)
             if (less(samples[a], samples[b]) != (encoded[a] < encoded[b]))
-                return violation("the bytes of keys are not in the order of the keys", a, b);
+                return violation("the encoding does not preserve the order of keys", a, b);
         std::string damage = detail::for_each_damage(encoded[a], mix(seed, a), [](Bytes damaged) -> std::string {
             const auto other = detail::decode_exactly<Codec>(damaged);
             if (!other) return {};
             std::string again;
             Codec::append(again, *other);
-            return again == damaged ? "" : "bytes that are not the encoding of a key are decoded";
+            return again == damaged ? "" : "the decoder accepts bytes that are not the canonical encoding of a key";
         });
         if (!damage.empty()) return violation(std::move(damage), a, a);
     }
@@ -91,18 +91,20 @@ std::string check_value_codec(const std::vector<T>& samples, std::uint64_t seed 
         const auto violation = [i](const std::string& law) { return law + " (sample " + std::to_string(i) + ")"; };
         std::string encoded = "before";
         Codec::append(encoded, samples[i]);
-        if (!encoded.starts_with("before")) return violation("append changes what was there before");
+        if (!encoded.starts_with("before")) return violation("append() overwrites the existing contents of the buffer");
         encoded.erase(0, 6);
         const auto decoded = detail::decode_exactly<Codec>(encoded);
-        if (!decoded) return violation("a value does not decode: " + decoded.error().message());
-        if (!(*decoded == samples[i])) return violation("a value decodes to another");
+        if (!decoded) return violation("an encoded value fails to decode: " + decoded.error().message());
+        if (!(*decoded == samples[i])) return violation("a value changes in an encode/decode round trip");
         std::string damage = detail::for_each_damage(encoded, mix(seed, i), [](Bytes damaged) -> std::string {
             const auto other = detail::decode_exactly<Codec>(damaged);
             if (!other && (other.error() == Errc::corruption || other.error() == Errc::incompatible)) return {};
-            if (!other) return "damage is reported as " + std::string(name_of(other.error().code));
+            if (!other)
+                return "corrupt input must be reported as corruption or incompatible, not as " +
+                       std::string(name_of(other.error().code));
             std::string again;
             Codec::append(again, *other);
-            return detail::decode_exactly<Codec>(again) ? "" : "a value made of damage does not decode again";
+            return detail::decode_exactly<Codec>(again) ? "" : "a value decoded from corrupt input fails a round trip";
         });
         if (!damage.empty()) return violation(damage);
     }

@@ -35,20 +35,21 @@ std::string check_cell(const Cell& cell) {
     std::string scratch;
     if (!C::well_formed(cell)) return "a cell is not well formed";
     if (C::well_formed({Kind::tombstone, cell.stamp, cell.value}))
-        return "a tombstone is well formed, but the engine would drop it";
-    if (cell.stamp.size() < C::stamp_bytes) return "a stamp has less than stamp_bytes";
+        return "well_formed() accepts a Kind::tombstone cell, which the engine would drop";
+    if (cell.stamp.size() < C::stamp_bytes) return "a stamp is shorter than stamp_bytes";
     const std::vector<std::string> values = values_of<C>(cell);
-    if (values.size() != C::values(cell)) return "values() is not the number of values that are visited";
-    if (C::total_order && values.size() > 1) return "there are siblings in a total order";
-    if (values.size() > 1 && !KeepsSiblings<C>) return "there are siblings without the capability and without merged()";
+    if (values.size() != C::values(cell)) return "values() does not match the number of values visited";
+    if (C::total_order && values.size() > 1) return "a cell has siblings although total_order is true";
+    if (values.size() > 1 && !KeepsSiblings<C>)
+        return "a cell has siblings, but the policy neither declares them nor defines merged()";
     if (!same_cell(C::join(cell, cell, scratch), cell)) return "join is not idempotent";
     if (!C::covers(cell, cell)) return "a cell does not cover itself";
     if constexpr (has_deadlines<C>) {
         const Cell expired = C::expired(cell, scratch);
         if (!C::well_formed(expired) || C::values(expired) != 0 || C::deadline(expired) != no_deadline)
-            return "expired() does not make a tombstone";
+            return "expired() does not return a tombstone";
         if (!C::covers(expired, cell)) return "the tombstone of an expired value does not cover the value";
-        if (C::time(expired) != C::time(cell)) return "the tombstone of an expired value has another time";
+        if (C::time(expired) != C::time(cell)) return "the tombstone of an expired value has a different timestamp";
     }
     return {};
 }
@@ -58,24 +59,27 @@ std::string check_pair(const Cell& a, const Cell& b) {
     std::string scratch, other_room, third_room;
     const Cell ab = C::join(a, b, scratch);
     if (!same_cell(ab, C::join(b, a, other_room))) return "join is not commutative";
-    if (!C::well_formed(ab)) return "a join is not well formed";
+    if (!C::well_formed(ab)) return "join() returns a malformed cell";
     if (!lies_in_one(ab.stamp, {a.stamp, b.stamp, scratch}) || !lies_in_one(ab.value, {a.value, b.value, scratch}))
-        return "the bytes of a join lie neither in a cell nor in the buffer";
-    if (C::total_order && !same_cell(ab, a) && !same_cell(ab, b)) return "join makes a third cell in a total order";
+        return "the result of join() points outside its inputs and the scratch buffer";
+    if (C::total_order && !same_cell(ab, a) && !same_cell(ab, b))
+        return "join() returns neither input although total_order is true";
     if (!same_cell(C::join(ab, a, third_room), ab) || !same_cell(C::join(ab, b, third_room), ab))
-        return "joining an input again changes the join";
-    if (C::covers(a, b) != same_cell(ab, a)) return "covers contradicts join";
-    if (!C::covers(ab, a) || !C::covers(ab, b)) return "a join does not cover its inputs";
+        return "joining the result with one of its inputs changes it";
+    if (C::covers(a, b) != same_cell(ab, a)) return "covers() disagrees with join()";
+    if (!C::covers(ab, a) || !C::covers(ab, b)) return "the result of join() does not cover its inputs";
     if (C::values(a) == 0 && C::covers(a, b) && C::values(ab) != 0)
-        return "a value comes back when its erase is joined with a cell that the erase covers";
-    if (C::time(ab) < std::max(C::time(a), C::time(b))) return "the time of a join is less than that of an input";
+        return "joining a tombstone with a cell that it covers resurrects a value";
+    if (C::time(ab) < std::max(C::time(a), C::time(b)))
+        return "the result of join() has an older timestamp than one of its inputs";
     const std::vector<std::string> of_a = values_of<C>(a), of_b = values_of<C>(b);
     for (const std::string& value : values_of<C>(ab))
         if (std::find(of_a.begin(), of_a.end(), value) == of_a.end() &&
             std::find(of_b.begin(), of_b.end(), value) == of_b.end())
-            return "a join has a value that no input has";
+            return "join() returns a value that is in neither input";
     if constexpr (requires { C::drops_incoming(a, b); })
-        if (C::drops_incoming(a, b) != (same_cell(ab, a) && !same_cell(a, b))) return "loses contradicts join";
+        if (C::drops_incoming(a, b) != (same_cell(ab, a) && !same_cell(a, b)))
+            return "drops_incoming() disagrees with join()";
     return {};
 }
 
@@ -92,15 +96,15 @@ std::string check_deadlines() {
     using PutOptions = typename C::PutOptions;
     for (const Deadline now : {Deadline{1}, Deadline{1'700'000'000'000'000}}) {
         if (PutOptions{}.has_deadline() || PutOptions{}.deadline(now) != no_deadline)
-            return "a write without options has a deadline";
+            return "a write with default options has a deadline";
         if (C::ttl(no_deadline, now) <= C::ttl(now + 1'000'000'000'000'000, now))
-            return "a value with a deadline stays longer than one without";
+            return "ttl() is not longest for a value that never expires";
         for (const Deadline left : {Deadline{0}, Deadline{1}, Deadline{3'600'000'000}}) {
             const PutOptions options{.expires_in = C::ttl(now + left, now)};
             if (!options.has_deadline() || options.deadline(now) != now + left)
-                return "a write with the time that a value has left gets another deadline";
+                return "rewriting a value with its remaining TTL changes its deadline";
         }
-        if (C::ttl(now, now + 1) != C::ttl(now, now)) return "an expired value has less than no time left";
+        if (C::ttl(now, now + 1) != C::ttl(now, now)) return "ttl() does not stay at zero after the deadline";
     }
     return {};
 }
@@ -138,11 +142,11 @@ std::string check_conflict(const std::vector<OwnedCell>& samples) {
 template <ConflictPolicy C>
 std::string check_conflict(std::uint64_t seed = 1) {
     if (C::total_order != C::provides.has(Capability::total_order))
-        return "total_order contradicts the capability total_order";
+        return "total_order disagrees with Capability::total_order";
     if constexpr (C::provides.has(Capability::expires))
         if (std::string wrong = detail::check_deadlines<C>(); !wrong.empty()) return wrong;
     if constexpr (C::stamp_bytes == 0) {
-        return C::total_order ? "" : "without a stamp there is no join, so there must be a total order";
+        return C::total_order ? "" : "a policy without stamps cannot join cells, so total_order must be true";
     } else {
         ConflictHarness<C> harness({.seed = seed, .crashes = true});
         std::string wrong = harness.run();

@@ -155,11 +155,12 @@ private:
         const Result<Cell> left = C::write(present, context, stamp, kind, value, scratch);
         if (!left) {
             ++refused_;
-            return left.error() == Errc::conflict ? std::string() : "a write is refused: " + left.error().message();
+            return left.error() == Errc::conflict ? std::string()
+                                                  : "write() fails unexpectedly: " + left.error().message();
         }
-        if (!C::well_formed(*left)) return "a write returns a cell that is not well formed";
+        if (!C::well_formed(*left)) return "write() returns a malformed cell";
         if (told.there && !C::covers(*left, told.owned.cell())) return "a write does not cover its context";
-        if (present != nullptr && !C::covers(*left, there)) return "a write does not cover the present cell";
+        if (present != nullptr && !C::covers(*left, there)) return "a write does not cover the current cell";
         sample(*left);
         if constexpr (has_deadlines<C>) sample(C::expired(*left, other_room));
         if (const std::string other = value + "'"; random_.one_in(4))
@@ -219,7 +220,7 @@ private:
 
     std::string check(const Copy& copy) {
         const Cell cell = copy.owned.cell();
-        if (!C::well_formed(cell)) return "a join is not well formed";
+        if (!C::well_formed(cell)) return "join() returns a malformed cell";
         std::uint64_t found = 0;
         std::size_t unknown = 0, count = 0;
         C::for_each_value(cell, [&](Bytes value) {
@@ -228,12 +229,13 @@ private:
             if (place != values_.end()) found |= std::uint64_t{1} << (place - values_.begin());
         });
         values_most_ = std::max(values_most_, count);
-        if (unknown != 0 || (found & ~copy.known) != 0) return "a cell has a value that it cannot know";
+        if (unknown != 0 || (found & ~copy.known) != 0)
+            return "a cell contains a value from a write that it never received";
         if (!KeepsSiblings<C>) return {};
         if (const std::uint64_t gone = copy.live & ~found; gone != 0)
-            return "the value of write " + first_of(gone) + " vanished, though no write that knew it replaced it";
+            return "the value of write " + first_of(gone) + " was lost, although no later write superseded it";
         if (const std::uint64_t back = found & ~copy.live; back != 0)
-            return "the value of write " + first_of(back) + " is there, though a write replaced it";
+            return "the value of write " + first_of(back) + " survives, although a later write superseded it";
         return {};
     }
 

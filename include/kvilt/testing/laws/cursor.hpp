@@ -201,7 +201,7 @@ private:
     bool is_on_expected_entry() {
         const CursorModel::Entry* const entry = model_.entry();
         if (entry == nullptr || (cursor_->key() == entry->first && cursor_->value() == entry->second)) return true;
-        return fail("is on " + printable(cursor_->key()) + " = " + printable(cursor_->value()) + " instead of " +
+        return fail("is at " + printable(cursor_->key()) + " = " + printable(cursor_->value()) + " instead of " +
                     printable(entry->first) + " = " + printable(entry->second));
     }
 

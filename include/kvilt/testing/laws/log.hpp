@@ -70,7 +70,7 @@ std::string check_log(const Environment& environment, const std::string& directo
         const SegmentNumber active = harness.log().active();
         if (active != 0 && active != before && active <= highest) return harness.says("a segment number is used twice");
         highest = std::max(highest, active);
-        if (harness.log().synced() > harness.log().end()) return harness.says("more is synced than committed");
+        if (harness.log().synced() > harness.log().end()) return harness.says("synced() is ahead of end()");
         if (draw % 8 == 0)
             if (std::string violation = harness.check_segments(); !violation.empty()) return violation;
         if (durable && draw % 64 == 1) {
@@ -82,7 +82,7 @@ std::string check_log(const Environment& environment, const std::string& directo
             if (std::string violation = harness.recover(std::max(least, harness.model.first), most); !violation.empty())
                 return violation;
             highest = harness.log().next_number() - 1; // a number that never reached a file counts as unused
-            if (sealed && harness.scan.bytes_cut > 0) return harness.says("recovery has truncated a sealed log");
+            if (sealed && harness.scan.bytes_cut > 0) return harness.says("recovery truncated a sealed log");
             if (auto checked = harness.log().verify(); !checked)
                 return harness.says("verify fails: " + checked.error().message());
         }

@@ -17,7 +17,7 @@ public:
     // Returns a description of the violation, or an empty string.
     std::string run() {
         MemoryWorld world({.seed = seed_, .file_bytes_max = 1_MiB});
-        if (!world.files().create_directory(directory)) return "the memory world has no directory";
+        if (!world.files().create_directory(directory)) return "cannot create the log directory in the MemoryWorld";
         LogHarness<L> harness(context(world), small_segments<L>(), seed_);
         watch(world, harness, 0);
         if (std::string violation = harness.recover(); !violation.empty()) return violation;
@@ -74,7 +74,7 @@ private:
             return recover_crashed(world.crash(CrashChoice::seeded(draw, 95)), model, safe, depth,
                                    "most unsynced changes kept");
         default:
-            return recover_crashed(world.kill(), model, alive, depth, "only the process died");
+            return recover_crashed(world.kill(), model, alive, depth, "process crash only");
         }
     }
     static constexpr unsigned ways = 5;

@@ -99,7 +99,7 @@ public:
         std::uint64_t index = model.first;
         if (std::string violation = replay(index); !violation.empty()) return violation;
         if (index < least)
-            return says("recovery has lost frame " + std::to_string(index) + ", and " + std::to_string(least) +
+            return says("recovery lost frame " + std::to_string(index) + ", but " + std::to_string(least) +
                         " frames must survive");
         if (index > most) return says("recovery found frames that were never committed");
         model.committed = model.begun = index;
@@ -174,7 +174,7 @@ public:
             log_->for_each(number, [&empty](LogRecord&) { empty = false; });
             return empty;
         });
-        if (found != numbers) return says("segments() are not those that hold frames");
+        if (found != numbers) return says("segments() does not match the segments that hold frames");
         return {};
     }
 
@@ -191,9 +191,9 @@ private:
             std::size_t nth = 0;
             frame.for_each([&](LogRecord& record) {
                 if (!content_.equals(index, nth++, record))
-                    violation = says("replay gives another record in place of frame " + std::to_string(index));
+                    violation = says("replay() returns a wrong record in frame " + std::to_string(index));
             });
-            if (nth != content_.records(index)) violation = says("a frame was recovered only in part");
+            if (nth != content_.records(index)) violation = says("a frame was only partially recovered");
             ++index;
             return {};
         });
@@ -203,10 +203,10 @@ private:
 
     std::string finish_recovery() {
         auto sealed = log_->finish_recovery(scan);
-        if (!sealed) return fails("settle", std::move(sealed).error());
+        if (!sealed) return fails("finish_recovery", std::move(sealed).error());
         model.state = {.sealed = std::move(*sealed), .unlisted_from = log_->next_number()};
         model.synced = model.committed;
-        if (log_->synced() != log_->end()) return says("after the recovery not everything counts as synced");
+        if (log_->synced() != log_->end()) return says("synced() differs from end() after recovery");
         return {};
     }
 
@@ -214,16 +214,16 @@ private:
         std::size_t nth = 0;
         std::string violation;
         log_->for_each(number, [&](LogRecord& record) {
-            if (!content_.equals(index, nth, record)) violation = says("for_each gives another record");
-            if (log_->segment_of(&record) != number) violation = says("segment_of names another segment");
+            if (!content_.equals(index, nth, record)) violation = says("for_each() visits a wrong record");
+            if (log_->segment_of(&record) != number) violation = says("segment_of() returns the wrong segment");
             if (++nth == content_.records(index)) {
                 nth = 0;
                 ++index;
             }
         });
-        if (violation.empty() && (index != end || nth != 0)) return says("for_each does not give all records");
+        if (violation.empty() && (index != end || nth != 0)) return says("for_each() does not visit all records");
         if (violation.empty() && log_->used_bytes(number) > log_->capacity_bytes(number))
-            return says("a segment uses more than it has");
+            return says("used_bytes() exceeds capacity_bytes() for a segment");
         return violation;
     }
 

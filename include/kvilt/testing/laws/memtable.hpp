@@ -38,7 +38,7 @@ public:
             const auto at = chains_.find(key);
             if (choice >= erased + 10 || at == chains_.end()) {
                 if (choice < erased) continue;
-                if (!put(key)) return "put does not return and link the former head";
+                if (!put(key)) return "put() does not return the key's previous record and link to it";
             } else if (choice < erased) {
                 index_.erase(at->second.back());
                 chains_.erase(at);
@@ -56,15 +56,15 @@ public:
         for (const std::string& key : keys_) {
             const auto at = chains_.find(key);
             if (index_.find(key) != (at == chains_.end() ? nullptr : at->second.back()))
-                return "find() does not return the head of a key";
+                return "find() does not return a key's newest record";
         }
         if constexpr (SteppedLookupIndex<typename M::Index>)
             if (std::string wrong = compare_descents(); !wrong.empty()) return wrong;
         for (const auto& [key, chain] : chains_) {
             const LogRecord* record = chain.back();
             for (auto expected = chain.rbegin(); expected != chain.rend(); ++expected, record = record->older())
-                if (record != *expected) return "the records of a key are not chained newest first";
-            if (record != nullptr) return "the chain of a key does not end";
+                if (record != *expected) return "a key's records are not chained newest first";
+            if (record != nullptr) return "a key's record chain does not end after its oldest record";
         }
         if constexpr (ordered<M>)
             return compare_cursor();
@@ -85,13 +85,13 @@ public:
         for (forward ? cursor.seek_first() : cursor.seek_last(); cursor.valid();) {
             const std::string key(cursor.record()->key());
             if (!seen.empty() && (forward ? key <= last : key >= last))
-                return "a cursor beside changes loses the order";
+                return "a cursor returns keys out of order while the index changes";
             seen.insert(last = key);
             if (std::string wrong = change(random_.below(4), 45); !wrong.empty()) return wrong;
             forward ? cursor.next() : cursor.previous();
         }
         for (const std::string& key : untouched_)
-            if (!seen.contains(key)) return "a cursor beside changes misses a key that was there the whole time";
+            if (!seen.contains(key)) return "a cursor skips an existing key while the index changes";
         return {};
     }
 
@@ -115,7 +115,7 @@ private:
     std::string compare_descents() {
         using SteppedLookup = typename M::Index::SteppedLookup;
         const typename Epochs<Threads>::Pin pin(epochs_);
-        if (SteppedLookup().step()) return "a descent of nothing has something to fetch";
+        if (SteppedLookup().step()) return "step() returns true on an empty SteppedLookup";
         constexpr std::size_t width = 5;
         for (std::size_t first = 0; first < keys_.size(); first += width) {
             const std::size_t count = std::min(width, keys_.size() - first);
@@ -125,7 +125,7 @@ private:
             for (std::size_t n = 0; n < count; ++n) {
                 const auto at = chains_.find(keys_[first + n]);
                 if (lookups[n].record() != (at == chains_.end() ? nullptr : at->second.back()))
-                    return "a descent does not end at the head of its key";
+                    return "a SteppedLookup does not find its key's newest record";
             }
         }
         return {};
@@ -136,7 +136,7 @@ private:
         index_.for_each([&](LogRecord* head) { seen.insert(head); });
         if (seen.size() != chains_.size()) return "for_each() does not visit each key once";
         for (const auto& [key, chain] : chains_)
-            if (!seen.contains(chain.back())) return "for_each() does not visit the head of a key";
+            if (!seen.contains(chain.back())) return "for_each() does not visit a key's newest record";
         return {};
     }
 
@@ -145,12 +145,12 @@ private:
         typename M::Index::Cursor cursor(index_);
         cursor.seek_first();
         for (auto at = chains_.begin(); at != chains_.end(); ++at, cursor.next())
-            if (!at_entry(cursor, at)) return "a cursor forward differs from std::map";
-        if (cursor.valid()) return "a cursor goes on after the last key";
+            if (!at_entry(cursor, at)) return "a forward scan differs from std::map";
+        if (cursor.valid()) return "a cursor is still valid after the last key";
         cursor.seek_last();
         for (auto at = chains_.rbegin(); at != chains_.rend(); ++at, cursor.previous())
-            if (!at_entry(cursor, std::prev(at.base()))) return "a cursor backward differs from std::map";
-        if (cursor.valid()) return "a cursor goes on before the first key";
+            if (!at_entry(cursor, std::prev(at.base()))) return "a reverse scan differs from std::map";
+        if (cursor.valid()) return "a cursor is still valid before the first key";
         for (const std::string& key : keys_)
             if (std::string wrong = compare_seeks(cursor, key); !wrong.empty()) return wrong;
         return {};
@@ -173,7 +173,7 @@ private:
         }
         auto at = chains_.lower_bound(target);
         cursor.seek(target);
-        if (!at_entry(cursor, at)) return "seek() does not find the first key at or above";
+        if (!at_entry(cursor, at)) return "seek() does not find the first key at or after the target";
         for (int step = 0; step < 12 && at != chains_.end(); ++step) {
             const bool forward = random_.one_in(2);
             if (!forward && at == chains_.begin()) break;
@@ -184,7 +184,7 @@ private:
         at = chains_.lower_bound(target);
         cursor.seek_before(target);
         if (!at_entry(cursor, at == chains_.begin() ? chains_.end() : std::prev(at)))
-            return "seek_before() does not find the last key below";
+            return "seek_before() does not find the last key before the target";
         return {};
     }
 
@@ -246,7 +246,7 @@ std::string check_memtable_memory(std::size_t bytes_max, std::uint64_t seed = 1,
         epochs.collect();
         if (index.count() != live) return detail::with_seed("count() is wrong after many changes", seed);
         if (index.bytes_used() <= bytes_max) return std::string();
-        return detail::with_seed("the index still takes " + std::to_string(index.bytes_used()) + " bytes for " +
+        return detail::with_seed("the index still uses " + std::to_string(index.bytes_used()) + " bytes for " +
                                      std::to_string(live) + " keys " + when,
                                  seed);
     };
@@ -258,11 +258,13 @@ std::string check_memtable_memory(std::size_t bytes_max, std::uint64_t seed = 1,
             LogRecord*& record = records[i % window];
             if (record != nullptr) index.erase(record);
             record = arena.record(i % 2 == 0 ? decimal_key(number >> 14) : big_endian_key(number));
-            if (index.put(record) != nullptr) return detail::with_seed("put finds a key that was erased", seed);
+            if (index.put(record) != nullptr)
+                return detail::with_seed("put() returns a previous record for a new key", seed);
             if (i % 64 == 0) epochs.collect();
         }
         for (std::size_t i = live; i < window; ++i) index.erase(records[i]);
-        if (std::string wrong = check(window == live ? "that others passed through" : "of many"); !wrong.empty())
+        if (std::string wrong = check(window == live ? "after many inserts and erases" : "after shrinking");
+            !wrong.empty())
             return wrong;
         for (std::size_t i = 0; i < live; ++i) {
             if (index.find(records[i]->key()) != records[i])

@@ -88,9 +88,9 @@ private:
             const std::size_t i = random.below(keys_.size());
             const Pin pin(epochs_);
             const LogRecord* const found = times % 2 == 0 ? index_.find(keys_[i]) : descend_to(keys_[i]);
-            if (found == nullptr && i < permanent_)
-                return "find() beside a writer misses a key that was there the whole time";
-            if (found != nullptr && found->key() != keys_[i]) return "find() beside a writer returns another key";
+            if (found == nullptr && i < permanent_) return "find() misses an existing key during concurrent writes";
+            if (found != nullptr && found->key() != keys_[i])
+                return "find() returns the wrong key during concurrent writes";
         }
         return {};
     }
@@ -102,11 +102,11 @@ private:
         auto due = sorted_.begin();
         for (cursor.seek_first(); cursor.valid(); cursor.next()) {
             const Bytes key = cursor.record()->key();
-            if (last.data() != nullptr && key <= last) return "a cursor beside a writer loses the order";
+            if (last.data() != nullptr && key <= last) return "a forward scan is out of order during concurrent writes";
             last = key;
             if (due != sorted_.end() && key == *due) ++due;
         }
-        return due == sorted_.end() ? "" : "a cursor beside a writer misses a key that was there the whole time";
+        return due == sorted_.end() ? "" : "a forward scan misses an existing key during concurrent writes";
     }
 
     std::string scan_down() {
@@ -116,12 +116,11 @@ private:
         auto due = sorted_.rbegin();
         for (cursor.seek_last(); cursor.valid(); cursor.previous()) {
             const Bytes key = cursor.record()->key();
-            if (last.data() != nullptr && key >= last) return "a cursor backward beside a writer loses the order";
+            if (last.data() != nullptr && key >= last) return "a reverse scan is out of order during concurrent writes";
             last = key;
             if (due != sorted_.rend() && key == *due) ++due;
         }
-        return due == sorted_.rend() ? ""
-                                     : "a cursor backward beside a writer misses a key that was there the whole time";
+        return due == sorted_.rend() ? "" : "a reverse scan misses an existing key during concurrent writes";
     }
 
     // Seeks to random keys that the writer may be inserting or erasing concurrently. The result must lie between the
@@ -134,14 +133,14 @@ private:
             typename M::Index::Cursor cursor(index_);
             cursor.seek(key);
             if (cursor.valid() ? cursor.record()->key() < key : above != sorted_.end())
-                return "seek() beside a writer does not find a key at or above";
+                return "seek() does not land at or after the target during concurrent writes";
             if (above != sorted_.end() && cursor.record()->key() > *above)
-                return "seek() beside a writer misses a key that was there the whole time";
+                return "seek() misses an existing key during concurrent writes";
             cursor.seek_before(key);
             if (cursor.valid() ? cursor.record()->key() >= key : above != sorted_.begin())
-                return "seek_before() beside a writer does not find a key below";
+                return "seek_before() does not land before the target during concurrent writes";
             if (above != sorted_.begin() && cursor.record()->key() < *std::prev(above))
-                return "seek_before() beside a writer misses a key that was there the whole time";
+                return "seek_before() misses an existing key during concurrent writes";
         }
         return {};
     }

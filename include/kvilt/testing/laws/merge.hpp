@@ -26,13 +26,13 @@ std::string check_merge(const std::vector<std::string>& samples) {
         return text;
     };
     for (const std::string& a : samples) {
-        if (merge({a}) != a) return violation("the merge of a single value changes it", {a});
+        if (merge({a}) != a) return violation("merging a single value changes it", {a});
         if (merge({a, a}) != a) return violation("merge is not idempotent", {a});
         for (const std::string& b : samples) {
             const std::string ab = merge({a, b});
             if (ab != merge({b, a})) return violation("merge is not commutative", {a, b});
             if (ab != merge({ab, a}) || ab != merge({ab}))
-                return violation("merging an input again changes the merge", {a, b});
+                return violation("merging the result with one of its inputs changes it", {a, b});
         }
     }
     for (const std::string& a : samples)

@@ -33,17 +33,17 @@ private:
 
     std::string check_shape() const {
         const std::size_t nodes = map_.nodes().size();
-        if (map_.shards() == 0) return "there is no shard";
-        if (nodes == 0) return "there is no node";
-        if (nodes < copies_) return "there are fewer nodes than copies";
-        if (map_.layout() != twin_.layout()) return "the layout differs for the same options";
+        if (map_.shards() == 0) return "the map has no shards";
+        if (nodes == 0) return "the map has no nodes";
+        if (nodes < copies_) return "there are fewer nodes than replicas";
+        if (map_.layout() != twin_.layout()) return "identical options produce different layouts";
         if (map_.placement_version() != twin_.placement_version())
-            return "the placement version differs for the same options";
-        if (Map::ordered && scatters<P>) return "a map that keeps order declares `scattered`";
+            return "identical options produce different placement versions";
+        if (Map::ordered && scatters<P>) return "an ordered map declares `scattered`";
         if ((Map::ordered || scatters<P>) != P::provides.has(Capability::ordered_placement))
-            return "Map::ordered contradicts the capability ordered_placement";
+            return "Map::ordered disagrees with Capability::ordered_placement";
         if (map_.shards() > 1 && !P::provides.has(Capability::sharded))
-            return "there are several shards without the capability sharded";
+            return "the map has several shards, but the policy lacks Capability::sharded";
         return {};
     }
 
@@ -52,8 +52,9 @@ private:
         for (const std::string& key : sorted_keys) {
             const ShardId shard = map_.shard_of(key);
             if (shard >= map_.shards()) return "a key is placed in a shard that does not exist";
-            if (shard != map_.shard_of(std::string(key)) || shard != twin_.shard_of(key)) return "a key has two shards";
-            if (Map::ordered && shard < last) return "a lower key is in a higher shard";
+            if (shard != map_.shard_of(std::string(key)) || shard != twin_.shard_of(key))
+                return "shard_of() is not deterministic";
+            if (Map::ordered && shard < last) return "an ordered map places a smaller key in a later shard";
             last = shard;
         }
         return {};
@@ -73,15 +74,15 @@ private:
         const std::size_t nodes = map_.nodes().size();
         const NodeId owner = map_.owner(shard);
         if (owner.number >= nodes) return "a shard is owned by a node that does not exist";
-        if (owner != map_.owner(shard) || owner != twin_.owner(shard)) return "a shard has two owners";
+        if (owner != map_.owner(shard) || owner != twin_.owner(shard)) return "owner() is not deterministic";
         if (Map::ordered && shard + 1 < map_.shards() && map_.owner(shard + 1) < owner)
-            return "a lower shard is on a higher owner";
+            return "an earlier shard is owned by a later node";
 
         std::vector<NodeId> order{NodeId{7}, no_node}; // left over from an earlier call
         map_.preference_list(shard, order);
         std::vector<NodeId> other;
         twin_.preference_list(shard, other);
-        if (order != other) return "a shard has two preference lists";
+        if (order != other) return "a shard's preference list is not deterministic";
         if (order.empty() || order.front() != owner)
             return "the preference list of a shard does not begin with its owner";
         std::sort(other.begin(), other.end());
@@ -140,7 +141,7 @@ template <PartitionPolicy P>
 std::string check_partition(const typename P::Options& options = {}, std::uint64_t seed = 1,
                             std::vector<std::string> keys = {}) {
     const auto says = [seed](const std::string& law) { return law + " (seed " + std::to_string(seed) + ")"; };
-    if (!P::validate(options)) return says("validate refuses the options");
+    if (!P::validate(options)) return says("validate() rejects the options");
     keys.emplace_back();
     for (std::string& key : detail::random_keys(seed)) keys.push_back(std::move(key));
     std::sort(keys.begin(), keys.end());

@@ -157,7 +157,7 @@ public:
         const Version& version = *tables_->current();
         const auto names = context_.environment.files->list(context_.directory);
         if (!names) return names.error().message();
-        if (names->size() != tables_->files(version).size()) return "there are files that no version uses";
+        if (names->size() != tables_->files(version).size()) return "the directory contains files that no version uses";
         const auto verified = tables_->verify(version);
         if (!verified) return verified.error().message();
         if (*verified != tables_->stats(version).bytes) return "verify() does not check every byte";
@@ -169,11 +169,11 @@ public:
         std::size_t live = 0;
         for (const auto& [key, writes] : flushed_) live += writes.back().kind == Kind::put ? 1 : 0;
         const TableStats stats = tables_->stats(*tables_->current());
-        if (stats.runs > 1) return "compacting everything leaves more than one run";
-        if (stats.tombstones != 0) return "compacting everything leaves tombstones that hide nothing";
-        if (stats.entries != live) return "compacting everything leaves hidden records";
+        if (stats.runs > 1) return "a full compaction leaves more than one run";
+        if (stats.tombstones != 0) return "a full compaction leaves obsolete tombstones";
+        if (stats.entries != live) return "a full compaction leaves shadowed records";
         if (tables_->plan(*tables_->current(), snapshots_, true) != nullptr)
-            return "compacted tables are compacted again";
+            return "plan() finds more work after a full compaction";
         return {};
     }
 
@@ -217,15 +217,15 @@ private:
         if (!same) return same.error().message();
         if (*same != *hit || (*hit && (searched.record.sequence != found.record.sequence ||
                                        searched.record.cell.value != found.record.cell.value)))
-            return "a search finds another record than find()";
+            return "a search and find() return different records";
         const auto writes = flushed_.find(key);
         const TableWrite* wanted = writes == flushed_.end() ? nullptr : expected(writes->second, at);
         const bool present = *hit && found.record.cell.kind == Kind::put;
-        if (present != (wanted != nullptr)) return present ? "find() brings a deleted key back" : "find() misses a key";
+        if (present != (wanted != nullptr)) return present ? "find() resurrects a deleted key" : "find() misses a key";
         if (!present) return {};
         if (found.record.key != key || found.record.sequence != wanted->sequence ||
             found.record.cell.value != wanted->value)
-            return "find() gives another version than the newest at or below";
+            return "find() does not return the newest version visible at the sequence number";
         return {};
     }
 
@@ -241,10 +241,11 @@ private:
             }
             if (!cursor.status()) return cursor.status().error().message();
             for (cursor.seek_last(); cursor.valid(); cursor.previous()) {
-                if (seen.empty() || seen.back().first != cursor.record().key) return "a run differs backwards";
+                if (seen.empty() || seen.back().first != cursor.record().key)
+                    return "a reverse scan of a run returns different keys";
                 seen.pop_back();
             }
-            if (!seen.empty()) return "a run is shorter backwards";
+            if (!seen.empty()) return "a reverse scan of a run ends early";
         }
         return {};
     }
@@ -274,8 +275,8 @@ private:
             if (record.cell.kind == Kind::put) seen[1].emplace_back(record.key, record.cell.value);
         }
         std::reverse(seen[1].begin(), seen[1].end());
-        if (seen[0] != wanted[0]) return "a scan forwards does not see what the history says";
-        if (seen[1] != wanted[1]) return "a scan backwards does not see what the history says";
+        if (seen[0] != wanted[0]) return "a forward scan does not match the write history";
+        if (seen[1] != wanted[1]) return "a reverse scan does not match the write history";
         return {};
     }
 

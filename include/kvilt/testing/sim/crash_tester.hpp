@@ -96,7 +96,7 @@ private:
         lose_power(3, CrashChoice::seeded(draw, 50), "half of the unsynced changes kept");
         lose_power(4, CrashChoice::seeded(draw, 95), "most unsynced changes kept");
         lose_power(5, journal(unsynced, draw), "directory changes kept in order");
-        check(description + ", only the process died", mix(draw, 6), false, [&world] { return world.kill(); });
+        check(description + ", process crash only", mix(draw, 6), false, [&world] { return world.kill(); });
     }
 
     template <class MakeWorld>

@@ -87,14 +87,14 @@ private:
     std::string check(const CrashState& crash_state, const Bounds& bounds, unsigned depth) {
         auto world = crash_state.world();
         auto store = harness_.reopen(*world);
-        if (!store) return "opening fails: " + store.error().message();
+        if (!store) return "open fails: " + store.error().message();
         Content found;
         if (std::string violation = harness_.read(*store, found); !violation.empty()) return violation;
         const CommitCounts& least = crash_state.power_lost ? bounds.power : bounds.process;
         CommitCounts commits;
         std::string violation = harness_.history().check(found, least, bounds.most, commits);
         if (violation.empty() && crash_state.draw % 4 == 0)
-            violation = harness_.check_durable(*world, found, "what was recovered");
+            violation = harness_.check_durable(*world, found, "the recovered data");
         if (violation.empty())
             violation = harness_.write_after_recovery(*world, std::move(*store), found, crash_state.draw);
         if (violation.empty() && crash_state.draw / 8 % 8 == 0) violation = harness_.check_checkpoint(*world);
@@ -116,7 +116,7 @@ private:
         static_cast<void>(harness_.reopen(*world)); // known to succeed, since it did before
         CrashTester::unwatch(*world);
         crash_states_in_recovery_ += tester.crash_states();
-        return tester.violation().empty() ? "" : tester.violation() + ", within the recovery";
+        return tester.violation().empty() ? "" : tester.violation() + ", during recovery";
     }
 
     Options options_;

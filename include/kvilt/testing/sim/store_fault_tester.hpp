@@ -41,9 +41,9 @@ public:
     };
     /// The failure modes that run() tries: transient and permanent `EIO` and `ENOSPC`.
     static constexpr FailureMode failure_modes[] = {{"once with EIO", EIO, false, 0},
-                                                    {"for ever with EIO", EIO, true, 0},
+                                                    {"permanently with EIO", EIO, true, 0},
                                                     {"once with ENOSPC", ENOSPC, false, 100},
-                                                    {"for ever with ENOSPC", ENOSPC, true, ~std::uint64_t{0}}};
+                                                    {"permanently with ENOSPC", ENOSPC, true, ~std::uint64_t{0}}};
 
     /// Fails each file system call of the workload in each of the failure modes, one per run.
     ///
@@ -125,7 +125,7 @@ private:
         if (violation.empty()) violation = harness.check_content();
         if (violation.empty()) violation = harness.close();
         if (violation.empty())
-            violation = harness.check_durable(world, harness.history().content(), "what was there at a clean close");
+            violation = harness.check_durable(world, harness.history().content(), "the data in a cleanly closed store");
         return violation;
     }
 
@@ -139,15 +139,15 @@ private:
         if (fault.kind == CallKind::read) clear_fault(); // to allow the reads below
         if (std::string violation = check_crash_states(harness, world); !violation.empty()) return violation;
         if (!writable) return resume(harness, world, action, fault, clear_fault);
-        if (action.kind == Action::Kind::sync) return "a sync fails, and the store stays writable";
+        if (action.kind == Action::Kind::sync) return "a sync fails, but the store stays writable";
         const CommitCounts begun = harness.history().begun();
         if (std::string violation = harness.settle_failed_write(); !violation.empty()) return violation;
         if (action.kind == Action::Kind::write && harness.history().begun() == begun)
-            return "a failed write has taken effect, and the store stays writable";
+            return "a failed write takes effect, but the store stays writable";
         clear_fault();
         if (auto again = harness.attempt(action); !again)
             return std::string(name_of(action.kind)) +
-                   " fails again after the cause has ended: " + again.error().message();
+                   " fails again after the fault is cleared: " + again.error().message();
         return harness.check_content();
     }
 
@@ -174,12 +174,12 @@ private:
     std::string check_crash_state(const Harness& harness, std::unique_ptr<MemoryWorld> world, bool power_lost) const {
         world->set_capacity(memory::unlimited); // an operator would free space before opening the store
         auto store = harness.reopen(*world);
-        if (!store) return "opening fails: " + store.error().message();
+        if (!store) return "open fails: " + store.error().message();
         CommitCounts commits;
         if (std::string violation = harness.check(*store, power_lost, commits); !violation.empty()) return violation;
         Content found;
         if (std::string violation = harness.read(*store, found); !violation.empty()) return violation;
-        return harness.check_durable(*world, found, "what was recovered");
+        return harness.check_durable(*world, found, "the recovered data");
     }
 
     template <class Mend>
@@ -190,7 +190,8 @@ private:
         if (std::string violation = harness.settle_failed_write(); !violation.empty()) return violation;
         if (std::string violation = check_refusal(harness, fault); !violation.empty()) return violation;
         if constexpr (Harness::has_log)
-            if (action.kind == Action::Kind::sync && store.sync()) return "a sync succeeds after one that failed";
+            if (action.kind == Action::Kind::sync && store.sync())
+                return "a sync succeeds after an earlier sync failed";
         clear_fault();
         if (auto resumed = store.resume(); !resumed) return "resume fails: " + resumed.error().message();
         if (std::string violation = harness.check_content(); !violation.empty()) return violation;
@@ -201,7 +202,7 @@ private:
             if (auto synced = store.sync(); !synced) return "sync fails after resume: " + synced.error().message();
         }
         harness.history().mark_durable();
-        return harness.check_durable(world, harness.history().content(), "what was resumed");
+        return harness.check_durable(world, harness.history().content(), "the data in a resumed store");
     }
 
     // Writes to every shard, avoiding the keys of the failed batch. If a shard's log still held its part of that batch,
@@ -228,7 +229,7 @@ private:
             const std::string message = put.error().message();
             const bool tells = put.error() == Errc::read_only && put.error().os_code == fault.os_code &&
                                message.find("resume()") != std::string::npos;
-            return tells ? "" : "a read-only store does not say why: " + message;
+            return tells ? "" : "a read-only store does not report the cause: " + message;
         }
         return "a read-only store accepts all writes";
     }

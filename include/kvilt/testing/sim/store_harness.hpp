@@ -64,7 +64,7 @@ public:
 
     std::string open() {
         auto opened = reopen(*world_);
-        if (!opened) return says("opening fails", opened.error());
+        if (!opened) return says("open fails", opened.error());
         store_.emplace(std::move(*opened));
         return check_content();
     }
@@ -88,7 +88,7 @@ public:
         snapshot_.reset();
         store_.reset();
         auto opened = reopen(*world_);
-        if (!opened) return says("opening fails", opened.error());
+        if (!opened) return says("open fails", opened.error());
         store_.emplace(std::move(*opened));
         CommitCounts commits;
         std::string violation = check(*store_, false, commits);
@@ -115,7 +115,7 @@ public:
         history_.begin(failed);
         history_.acknowledge();
         const std::string other = difference(history_.content(), found);
-        return other.empty() ? "" : "a failed write is visible in part: " + other;
+        return other.empty() ? "" : "a failed write is partially visible: " + other;
     }
 
     // Runs the next action of the workload, which must succeed.
@@ -191,14 +191,14 @@ public:
         Content found;
         if (std::string violation = read(*store_, found); !violation.empty()) return violation;
         const std::string other = difference(history_.content(), found);
-        return other.empty() ? "" : "the running store has wrong content: " + other;
+        return other.empty() ? "" : "the running store has the wrong contents: " + other;
     }
 
     // Checks that `content` would survive if `world` lost power now.
     std::string check_durable(const MemoryWorld& world, const Content& content, const std::string& what) const {
         auto after = world.crash(CrashChoice::nothing_unsynced());
         auto store = reopen(*after);
-        if (!store) return what + " is not durable: opening fails: " + store.error().message();
+        if (!store) return what + " is not durable: open fails: " + store.error().message();
         Content found;
         if (std::string violation = read(*store, found); !violation.empty()) return violation;
         const std::string other = difference(content, found);
@@ -220,9 +220,9 @@ public:
         Content found;
         if (std::string violation = read(store, found); !violation.empty()) return violation;
         if (const std::string other = difference(content, found); !other.empty())
-            return "what is written after recovery is not read: " + other;
+            return "data written after recovery cannot be read back: " + other;
         if (auto closed = store.close(); !closed) return says("close after recovery fails", closed.error());
-        return check_durable(world, content, "what was written after recovery and closed");
+        return check_durable(world, content, "the data written between recovery and close");
     }
 
     // Checks that the newest checkpoint opens in `world` with the right content.
@@ -233,7 +233,7 @@ public:
         Content found;
         if (std::string violation = read(*store, found); !violation.empty()) return violation;
         const std::string other = difference(copied_, found);
-        return other.empty() ? "" : "the checkpoint has wrong content: " + other;
+        return other.empty() ? "" : "the checkpoint has the wrong contents: " + other;
     }
 
     // Single records use put() or erase(). Half of the batches use a transaction that first reads their keys.
@@ -314,7 +314,7 @@ private:
                     if (!value.has_value()) return says("get from a snapshot fails", value.error());
                     const auto wanted = seen_.find(key);
                     if (wanted == seen_.end() ? value->has_value() : *value != wanted->second)
-                        return "a snapshot has changed at key " + key;
+                        return "a snapshot changed at key " + key;
                 }
                 snapshot_.reset();
             } else {

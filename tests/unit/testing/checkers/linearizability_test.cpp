@@ -112,10 +112,10 @@ TEST_CASE("a violation names the offending response and a valid order of the pre
     sim::LinearizabilityChecker<> checker;
     CHECK(checker({write(0, 1, 0, 10), write(0, 2, 20, 90), read(1, 2, 30, 40), read(2, 1, 50, 60), read(2, 1, 70, 80),
                    write(3, 7, 100, 110)}) ==
-          "not linearizable: client 2 reads 1, from 50 us to 60 us: no order of the operations that began before "
-          "its end allows this answer; without it, this order is valid:\n"
+          "not linearizable: client 2 reads 1, from 50 us to 60 us: no ordering of the operations that started before "
+          "it finished explains this result. Without it, this order is valid:\n"
           "    client 0 writes 1, from 0 us to 10 us\n"
-          "    client 0 writes 2, from 20 us, without answer\n"
+          "    client 0 writes 2, from 20 us, no response\n"
           "    client 1 reads 2, from 30 us to 40 us");
 }
 
@@ -143,7 +143,7 @@ TEST_CASE("a user-defined object is checked with its own model") {
 
 TEST_CASE("an invalid history is rejected with the reason") {
     sim::LinearizabilityChecker<> checker;
-    CHECK(checker({write(0, no_value, 0, 10)}).ends_with("value 0 stands for absence"));
+    CHECK(checker({write(0, no_value, 0, 10)}).ends_with("value 0 is reserved for an absent key"));
     CHECK(checker({write(0, 1, 10, 0)}).ends_with("it ends before it starts"));
 }
 

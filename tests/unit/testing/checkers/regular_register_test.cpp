@@ -25,7 +25,7 @@ TEST_CASE("a regular read returns the last completed write or one that overlaps 
     CHECK(regular({write(0, 1, 0, 10), write(0, 2, 20, 40), read(1, 2, 25, 35)}));
     CHECK(regular({write(0, 1, 0, 10), read(1, no_value, 10, 20)})); // equal times overlap
     CHECK(sim::check_regular({write(0, 1, 0, 10), write(0, 2, 20, 30), read(1, 1, 40, 50)}) ==
-          "not regular: client 1 reads 1, from 40 us to 50 us, but before that client 0 writes 2, from 20 us to 30 us");
+          "not regular: client 1 reads 1, from 40 us to 50 us, but earlier client 0 writes 2, from 20 us to 30 us");
     CHECK(!regular({write(0, 1, 0, 10), read(1, no_value, 20, 30)}));
     CHECK(regular({write(0, 1, 0, 10), erase(0, 20, 30), read(1, no_value, 40, 50)}));
     CHECK(!regular({write(0, 1, 0, 10), erase(0, 20, 30), read(1, 1, 40, 50)}));
@@ -35,7 +35,7 @@ TEST_CASE("a regular read returns the last completed write or one that overlaps 
 }
 
 TEST_CASE("a value cannot be read before its write begins") {
-    CHECK(sim::check_regular({read(1, 7, 20, 30)}).ends_with(", whose write had not begun"));
+    CHECK(sim::check_regular({read(1, 7, 20, 30)}).ends_with(", but no write of that value had started"));
     CHECK(!regular({read(1, 7, 20, 30), write(0, 7, 40, 50)}));
     CHECK(!regular({failed(write(0, 7, 0, 10)), read(1, 7, 20, 30)}));
 }
@@ -78,10 +78,10 @@ TEST_CASE("versions that contradict real-time order or are reused are detected")
     const Operation one = versioned(10, write(0, 1, 0, 10));
     CHECK(sim::check_versions({one, versioned(11, write(1, 2, 20, 30))}) == "");
     CHECK(sim::check_versions({one, versioned(9, write(1, 2, 5, 30))}) == ""); // overlapping
-    CHECK(sim::check_versions({one, versioned(9, write(1, 2, 20, 30))}).starts_with("versions run back"));
+    CHECK(sim::check_versions({one, versioned(9, write(1, 2, 20, 30))}).starts_with("versions go back"));
     const Operation overlapping = versioned(8, write(1, 2, 5, 15)); // ends last, but has not the highest version
-    CHECK(sim::check_versions({one, overlapping, versioned(9, write(2, 3, 20, 30))}).starts_with("versions run back"));
-    CHECK(sim::check_versions({versioned(9, erase(1, 20, 30)), one}).starts_with("versions run back"));
+    CHECK(sim::check_versions({one, overlapping, versioned(9, write(2, 3, 20, 30))}).starts_with("versions go back"));
+    CHECK(sim::check_versions({versioned(9, erase(1, 20, 30)), one}).starts_with("versions go back"));
     CHECK(sim::check_versions({one, unknown(versioned(9, write(1, 2, 20, 30)))}) == "");
     CHECK(sim::check_versions({one, unknown(versioned(10, write(0, 2, 20, 30)))})
               .starts_with("two writes have the same version: "));
@@ -93,7 +93,7 @@ TEST_CASE("versions that contradict real-time order or are reused are detected")
 
 TEST_CASE("histories that cannot be checked are rejected with the reason") {
     const Operations twice{write(0, 1, 0, 10), write(0, 1, 20, 30)};
-    const std::string refusal = "value 1 is written twice, which this check cannot judge";
+    const std::string refusal = "value 1 is written twice, but this checker requires unique values";
     CHECK(sim::check_regular(twice) == refusal);
     CHECK(sim::check_sessions(twice) == refusal);
     CHECK(regular({failed(write(0, 1, 0, 10)), write(0, 1, 20, 30), read(0, 1, 40, 50)})); // a retry
@@ -104,9 +104,8 @@ TEST_CASE("a new-old inversion violates a session only within one client") {
     const Operation fresh = versioned(2, write(0, 2, 20, 90));
     CHECK(keeps_session({old, fresh, read(1, 2, 30, 40), read(2, 1, 50, 60)}));
     CHECK(sim::check_sessions({old, fresh, read(1, 2, 30, 40), read(1, 1, 50, 60)}) ==
-          "a session reads older data than before: client 1 reads 1, from 50 us to 60 us, but before that client 0 "
-          "writes 2 of version 2, "
-          "from 20 us to 90 us");
+          "a session reads stale data: client 1 reads 1, from 50 us to 60 us, but earlier client 0 "
+          "writes 2 at version 2, from 20 us to 90 us");
     CHECK(keeps_session({old, fresh, read(1, 2, 30, 40), read(1, 1, 50, 60)}, {.monotonic_reads = false}));
     CHECK(!keeps_session({unknown(write(0, 1, 0, 5)), read(1, 1, 30, 40), read(1, no_value, 50, 60)}));
     CHECK(keeps_session(

@@ -32,7 +32,7 @@ TEST_CASE("the shortest cycle is reported") {
 
 TEST_CASE("the checker catches each classic isolation anomaly") {
     CHECK(check_serializability({transaction({{1, 0}}, {{1, 10, 0}}), transaction({{1, 0}}, {{1, 11, 0}})}) ==
-          "lost update: T0 and T1 have both replaced version 0 of key 1");
+          "lost update: T0 and T1 both replaced version 0 of key 1");
     CHECK(check_serializability(
               {transaction({{1, 0}, {2, 0}}, {{1, 10, 0}}), transaction({{1, 0}, {2, 0}}, {{2, 11, 0}})}) ==
           "not serializable: T0 read key 2 before it was written by T1; T1 read key 1 before it was written by T0");
@@ -40,7 +40,7 @@ TEST_CASE("the checker catches each classic isolation anomaly") {
               {transaction({{1, 0}, {2, 0}, {3, 0}}, {{9, 10, 0}}), transaction({{9, 0}}, {{2, 11, 0}})}) ==
           "not serializable: T0 read key 2 before it was written by T1; T1 read key 9 before it was written by T0");
     CHECK(check_serializability({transaction({{1, 10}}, {})}) ==
-          "dirty read: T0 has read version 10 of key 1, which no transaction has committed");
+          "dirty read: T0 read version 10 of key 1, which no transaction committed");
     CHECK(check_serializability({transaction({{1, 0}}, {{1, 10, 0}}, 0, 1), transaction({{1, 0}}, {}, 2, 3)}) ==
           "not serializable: T0 ended before the start of T1; T1 read key 1 before it was written by T0");
 }

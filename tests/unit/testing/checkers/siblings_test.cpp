@@ -83,12 +83,12 @@ TEST_CASE("an unanswered write may or may not have taken effect") {
 TEST_CASE("replaced values and values that were never written must not exist at the end") {
     const auto one = with_values(write(0, 1, 0, 10), {});
     CHECK(check_lost_updates({one, with_values(write(0, 2, 20, 30), {1})}, {1, 2})
-              .ends_with("there is 1 again, after client 0 writes 2, from 20 us to 30 us, in place of {1}"));
-    CHECK(check_lost_updates({one}, {1, 9}) == "at the end there is 9, which was never written");
-    CHECK(check_lost_updates({with_values(write(0, 2, 20, 30), {1})}, {2}).ends_with("there was no write of 1"));
+              .ends_with("contains 1, which was superseded by: client 0 writes 2, from 20 us to 30 us, replacing {1}"));
+    CHECK(check_lost_updates({one}, {1, 9}) == "the final state contains 9, which was never written");
+    CHECK(check_lost_updates({with_values(write(0, 2, 20, 30), {1})}, {2}).ends_with("value 1 was never written"));
     CHECK(check_lost_updates({with_values(read(0, no_value, 0, 5), {1}), with_values(write(0, 1, 20, 30), {})}, {1})
               .ends_with("contains 1 before it was written"));
-    CHECK(check_lost_updates({one, one}, {1}).ends_with("is written twice, which this check cannot judge"));
+    CHECK(check_lost_updates({one, one}, {1}).ends_with("is written twice, but this checker requires unique values"));
 }
 
 TEST_CASE("a value that an erase covered must not be read again") {
@@ -99,7 +99,7 @@ TEST_CASE("a value that an erase covered must not be read again") {
     CHECK(check_resurrection({one, two, gone, with_values(read(2, no_value, 25, 50), {1, 2})}) ==
           ""); // overlaps the erase
     CHECK(check_resurrection({one, two, gone, with_values(read(2, no_value, 40, 50), {2, 1})}) ==
-          "resurrection: client 2 reads nothing, from 40 us to 50 us, showing {2, 1}, but before that client 0 erases, "
+          "resurrection: client 2 reads nothing, from 40 us to 50 us, returning {2, 1}, but earlier client 0 erases, "
           "from 20 us to 30 us");
     CHECK(check_resurrection(
               {one, with_values(unknown(erase(0, 20, 30)), {1}), with_values(read(2, no_value, 40, 50), {1})}) == "");
@@ -147,7 +147,7 @@ TEST_CASE("a correct replica with contexts passes and replicas with bugs are det
         const SiblingRun drops(mix(seed(), n), SiblingRun::Bug::drops);
         dropped += check_lost_updates(drops.operations, drops.kept).starts_with("lost update: ");
         const SiblingRun keeps(mix(seed(), n), SiblingRun::Bug::keeps);
-        kept += check_lost_updates(keeps.operations, keeps.kept).starts_with("at the end there is ");
+        kept += check_lost_updates(keeps.operations, keeps.kept).starts_with("the final state contains ");
         resurrected += !check_resurrection(keeps.operations).empty();
     }
     const std::chrono::duration<double> taken = std::chrono::steady_clock::now() - start;

@@ -69,7 +69,8 @@ public:
 
     // Call this once all faults have ended and the event queue is empty. Returns an error if a change did not complete.
     Result<void> finish() {
-        if (!settled_ || scheduled_) return failure(Errc::unknown, "change members", "the changes did not end");
+        if (!settled_ || scheduled_)
+            return failure(Errc::unknown, "change members", "a membership change did not complete");
         for (Node& node : state_.nodes)
             if (node.is_serving()) KVILT_TRY(node.member().erase_given_up());
         return {};
@@ -193,7 +194,8 @@ private:
             Node& node = state_.nodes[number];
             if (!state_.is_retired(node)) {
                 if (node.is_serving() && node.member().hints().count() != 0)
-                    state_.require_success(failure(Errc::unknown, "leave", "hints are left"), "stopping a node");
+                    state_.require_success(failure(Errc::unknown, "leave", "undelivered hints remain"),
+                                           "stopping a node");
                 state_.network.links().crash(node.self());
                 if (node.is_running()) node.crash(CrashChoice::everything());
             }

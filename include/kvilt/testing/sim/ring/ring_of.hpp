@@ -11,8 +11,8 @@ struct RingOf;
 template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
 struct RingOf<Store<MemTable, Log, Table, Partition, Replication, Conflict>> {
     static_assert(Replication::replication_factor > 1,
-                  "kvilt: a store without copies is no ring to simulate; its crashes are: "
-                  "testing/sim/crash_tester.hpp.");
+                  "kvilt: the ring simulator needs a replicated store. To test how an unreplicated store handles "
+                  "crashes, use <kvilt/testing/sim/store_crash_tester.hpp>.");
     using type = typename kvilt::detail::ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict>::Ring;
 };
 } // namespace detail

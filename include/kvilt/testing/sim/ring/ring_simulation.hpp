@@ -303,7 +303,7 @@ private:
 
     void run_until_idle() {
         if (!state_.queue.run(300'000))
-            state_.require_success(failure(Errc::unknown, "settle", "events keep creating events"),
+            state_.require_success(failure(Errc::unknown, "settle", "the event queue never drains"),
                                    "waiting for an idle ring");
     }
 

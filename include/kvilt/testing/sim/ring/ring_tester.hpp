@@ -36,7 +36,7 @@ struct RingTally {
 
     /// Formats the totals as a one-line summary.
     std::string text() const {
-        return std::to_string(broken) + " of " + std::to_string(runs) + " rings break the promise; " +
+        return std::to_string(broken) + " of " + std::to_string(runs) + " runs violate the guarantee; " +
                std::to_string(answered) + " operations answered, " + std::to_string(unknown) + " unknown, " +
                std::to_string(failed) + " failed; " + std::to_string(delivered) + " messages, " +
                std::to_string(crashes) + " crashes, " + std::to_string(damages) + " disks found damaged, " +

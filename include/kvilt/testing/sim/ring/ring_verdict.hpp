@@ -23,14 +23,14 @@ std::string find_leftovers(RingSimulation<Ring>& simulation, const typename Ring
         if (simulation.is_retired(node)) continue;
         const std::string name = "node " + std::to_string(node.self().number);
         if (node.placement().placement_version() != placement.placement_version())
-            return name + " does not know the latest members";
+            return name + " has an outdated member list";
         if (node.member().hints().count() != 0) return name + " still has hints";
         bool empty = true;
         for (ShardId shard = 0; shard < placement.shards(); ++shard)
             if (!placement.is_replica(shard, node.self()))
                 static_cast<void>(node.member().replica_store().walk(
                     shard, {}, false, [&](Bytes, const Cell&) { return empty = false; }));
-        if (!empty) return name + " still has data of a shard that has moved away";
+        if (!empty) return name + " still has data from a shard that has moved away";
     }
     return {};
 }
