@@ -59,7 +59,7 @@ extra:
 
 # A name that ends in a slash stands for all pages of that folder.
 #
-# Search indexes a page under its title here, not under its first heading, and it does no stemming. A page can list
+# Search indexes a page under its title here and under its first heading, and it does no stemming. A page can list
 # more words as `tags` in its front matter. A tag outranks every title, so use only words that are specific to the page.
 nav:
   - Home:

@@ -19,6 +19,13 @@ def link_page(match):
     return f'<a href="../{match["page"].replace("README", "index")}.html">{match[0]}</a>'
 
 
+def replace_in(path, old, new):
+    text = path.read_text(encoding="utf-8")
+    if old not in text:
+        log.warning(f"api/{path.name} does not contain {old}; update docs/site/api.py for this version of Doxygen")
+    path.write_text(text.replace(old, new, 1), encoding="utf-8")
+
+
 def on_post_build(config):
     api = pathlib.Path(config["site_dir"], "api")
     header = (ROOT / "include/kvilt/version.hpp").read_text(encoding="utf-8")
@@ -31,6 +38,11 @@ def on_post_build(config):
     # Links to kvilt::Table lead to the primary template, which is only a diagnostic. Show the real class there.
     (table,) = api.glob("classkvilt_1_1Table_3_*_4.html")
     (api / "classkvilt_1_1Table.html").write_bytes(table.read_bytes())
+    # Database is declared in database/handle.hpp, but open() is only defined if database.hpp is included.
+    replace_in(api / "classkvilt_1_1Database.html", "&lt;kvilt/database/handle.hpp&gt;", "&lt;kvilt/database.hpp&gt;")
+    # Doxygen's search box only knows unqualified names, so strip the qualifiers from the query.
+    query = 'this.DOMSearchField().value.replace(/^ +/, "")'
+    replace_in(api / "search/search.js", query, query + '.replace(/^.*::(?=.)/, "")')
     for page in api.glob("*.html"):
         html = page.read_text(encoding="utf-8")
         if "docs/" in html:

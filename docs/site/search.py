@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 import xml.etree.ElementTree as xml
 
 # Lunr reads punctuation as query syntax, so a search for "log::Mapped" would otherwise find nothing.
@@ -13,14 +14,41 @@ def is_searchable(location):
     return not page.startswith("source/") and not (section and page.startswith(("decisions/", "CHANGELOG")))
 
 
+def add_first_headings(entries):
+    """Adds each page's first heading to its indexed title, which MkDocs takes from the navigation.
+
+    Material displays the first section in place of the page, but discards matches in that section.
+    """
+    for page, section in zip(entries, entries[1:]):
+        if section["location"].startswith(page["location"] + "#"):
+            known = set(re.findall(r"\w+", page["title"].lower()))
+            page["title"] += "".join(f" {word}" for word in re.findall(r"\w+", section["title"])
+                                     if word.lower() not in known)
+
+
+def qualified_names(namespace):
+    """Yields the anchor and name of each alias and enumerator in a namespace, such as table::Lsm and Errc::gap."""
+    scope = namespace.findtext("name").rpartition("::")[2]
+    for member in namespace.iter("member"):
+        if member.get("kind") == "typedef":
+            yield member.findtext("anchor"), f"{scope}::{member.findtext('name')}"
+        for value in member.iter("enumvalue"):
+            yield value.get("anchor"), f"{member.findtext('name')}::{value.text}"
+
+
 def api_entries(tag_file):
-    """Yields one entry for each class, concept and namespace. Its text lists the members."""
+    """Yields an entry for each class, concept and namespace that lists its members, and one for each qualified name."""
     for compound in xml.parse(tag_file).getroot():
         if compound.get("kind") in ("class", "struct", "concept", "namespace"):
             members = dict.fromkeys(member.findtext("name") for member in compound.iter("member"))
-            yield {"location": "api/" + compound.findtext("filename"),
-                   "title": f"{compound.findtext('name')} {compound.get('kind')} reference",
-                   "text": ", ".join(members)}
+            page = {"location": "api/" + compound.findtext("filename"),
+                    "title": f"{compound.findtext('name')} {compound.get('kind')} reference",
+                    "text": ", ".join(members)}
+            yield page
+            if compound.get("kind") == "namespace":
+                yield {**page, "location": page["location"] + "#details"}  # displayed in place of the page
+                for anchor, name in qualified_names(compound):
+                    yield {"location": f"{page['location']}#{anchor}", "title": name, "text": ""}
 
 
 def on_post_page(output, page, config):
@@ -32,6 +60,7 @@ def on_post_build(config):
     path = site / "search/search_index.json"
     index = json.loads(path.read_text(encoding="utf-8"))
     index["docs"] = [entry for entry in index["docs"] if is_searchable(entry["location"])]
+    add_first_headings(index["docs"])
     entries = {entry["location"]: entry for entry in index["docs"]}
     for page, keywords in config["extra"]["search_keywords"].items():
         entries[page.replace(".md", ".html")]["tags"] = keywords
