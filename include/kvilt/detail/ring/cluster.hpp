@@ -575,8 +575,8 @@ private:
           nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)) {}
 
     RingContext<Ring> context() {
-        return {nodes_.placement(), nodes_.network(), environment_,      options_.replication,
-                options_.conflict,  &nodes_,          stamp_clock_.get()};
+        return {nodes_.placement(), nodes_.network(), environment_,       options_.replication,
+                options_.conflict,  &nodes_,          stamp_clock_.get(), &nodes_.election_locks()};
     }
 
     Result<void> begin() {
@@ -601,6 +601,7 @@ private:
                        options_.replication);
         front_->learn_fence_epoch(fence_epoch);
         front_->set_failure_detector(&nodes_);
+        front_->set_election_locks(&nodes_.election_locks());
         return start_all(std::move(engines));
     }
 

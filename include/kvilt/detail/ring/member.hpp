@@ -62,6 +62,7 @@ struct RingContext {
     typename Ring::Conflict::Options conflict{};
     const FailureDetector* failure_detector = nullptr;
     typename Ring::StampClock* shared_clock = nullptr; // one clock for all nodes of a process; null if each has its own
+    ElectionLocks<typename Ring::Threads>* election_locks = nullptr;
 };
 
 // A running node, from the opening of its engine until it stops. Stores and simulations use the same type. Thread-safe
@@ -243,6 +244,7 @@ private:
         KVILT_TRY(records_read_);
         coordinator_.adopt(metadata_.time());
         coordinator_.set_failure_detector(context.failure_detector);
+        coordinator_.set_election_locks(context.election_locks);
         coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         replica_store_.follow(context.placement.splits());
         if (metadata_.closed_cleanly()) {

@@ -48,6 +48,7 @@ public:
     const Placement& placement() const noexcept { return placement_; }
     kvilt::detail::InProcessNetwork& network() noexcept { return network_; }
     Gate& gate() const noexcept { return gate_; }
+    ElectionLocks<typename Ring::Threads>& election_locks() noexcept { return election_locks_; }
 
     // Whether the node belongs to the ring, running or not.
     bool known(NodeId node) const noexcept { return node.number < slots_.size() && placement_.is_member(node); }
@@ -106,6 +107,7 @@ private:
     kvilt::detail::InProcessNetwork network_;
     std::vector<std::unique_ptr<SlotBase>> slots_{};
     [[no_unique_address]] mutable Gate gate_{};
+    ElectionLocks<typename Ring::Threads> election_locks_{};
 };
 
 } // namespace kvilt::cluster

@@ -5,6 +5,8 @@
 #include "../../../from_environment.hpp"
 #include "../model.hpp"
 #include <atomic>
+#include <mutex>
+#include <set>
 #include <thread>
 #include <vector>
 
@@ -203,12 +205,13 @@ TEST_CASE_TEMPLATE("a crash at any point of a change loses nothing and the chang
         for (int round = 0; round < 7; ++round) write_some(store, model, keys, round);
         prepare(store.cluster());
         const bool has_leader = std::is_same_v<Store, SlottedLeaders>; // then there are more writes to crash in
-        sim::CrashTester crashes(
-            {.every = (has_leader ? 100 : 8) * crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
+        const std::uint64_t every = (has_leader ? 100 : 8) * crash_every(), every_max = has_leader ? 300 : 50;
+        const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
+        sim::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
         crashes.watch(world);
         change(store.cluster()).value();
         crashes.unwatch(world);
-        MESSAGE(crashes.points() << " crash points, " << crashes.crash_states() << " crashes");
+        CHECK((crashes.crash_states() != 0 || only != 0));
         return crashes.violation();
     };
     const auto nothing = [](auto) {};
@@ -299,6 +302,35 @@ TEST_CASE("threads that need the same lagging follower do not interrupt one anot
     for (std::thread& client : clients) client.join();
     world->on_call({});
     CHECK(failed == 0);
+}
+
+TEST_CASE("threads that find a group without a leader hold one election and no write fails") {
+    constexpr int threads = 8;
+    MemoryWorld world;
+    const auto options = small<RangedLeaders>(3);
+    RangedLeaders store = RangedLeaders::open("ring", options, world.environment()).value();
+    store.put(key(0), value(0)).value();
+    for (int round = 0; round < 40; ++round) {
+        store.close().value();
+        store = RangedLeaders::open("ring", options, world.environment()).value();
+        std::mutex mutex;
+        int syncs = 0;
+        std::set<std::thread::id> electing;
+        world.on_call([&](const Call& call) {
+            if (call.done || call.kind != CallKind::sync) return;
+            std::this_thread::sleep_for(std::chrono::microseconds(200));
+            const std::lock_guard lock(mutex);
+            if (++syncs <= 4) electing.insert(std::this_thread::get_id()); // three votes, then the new term
+        });
+        std::atomic<int> failed{0};
+        std::vector<std::thread> clients;
+        for (int thread = 0; thread < threads; ++thread)
+            clients.emplace_back([&, thread] { failed += !store.put(key(thread), value(round)); });
+        for (std::thread& client : clients) client.join();
+        world.on_call({});
+        REQUIRE(failed == 0);
+        REQUIRE(electing.size() == 1);
+    }
 }
 
 TEST_CASE_TEMPLATE("a change known to only one node spreads when that node starts", Store, Slotted, SlottedLeaders) {

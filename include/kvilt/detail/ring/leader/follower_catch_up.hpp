@@ -8,7 +8,6 @@
 #include <kvilt/detail/ring/protocol/payload.hpp>
 
 #include <algorithm>
-#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
@@ -55,7 +54,7 @@ protected:
 
     // Makes all replicas except `leader` its followers, which must reach the position `wanted`.
     void set_target(const Leader& leader, Position wanted) {
-        end_turn();
+        this->end_turn();
         leader_ = leader;
         target_ = wanted;
         ++generation_;
@@ -66,7 +65,7 @@ protected:
     const Leader& leader() const noexcept { return leader_; }
     // Call it when the operation looks for another leader: what followers still reach by the former one counts no more.
     void drop_target() noexcept {
-        end_turn();
+        this->end_turn();
         ++generation_;
     }
 
@@ -116,14 +115,14 @@ private:
     static std::size_t follower_index(const SentRequest& sent) noexcept { return sent.round % R::replication_factor; }
 
     void fail_follower(std::size_t at) {
-        end_turn();
+        this->end_turn();
         followers_[at].is_catching_up = false;
         on_catch_up_failed(followers_[at].node);
     }
 
     // Reports a follower that has reached the target, and starts another attempt for any other.
     void check_progress(std::size_t at) {
-        end_turn();
+        this->end_turn();
         FollowerProgress& follower = followers_[at];
         follower.is_catching_up = false;
         if (follower.status.has(target_)) {
@@ -175,19 +174,12 @@ private:
         begin_session(at, *missing_writes, at_end);
     }
 
-    // A follower takes pages from one operation at a time, so threads would interrupt one another. Each waits for its
-    // turn instead. Then the follower may have everything already, and says so.
-    void take_turn() {
-        if (!turn_.owns_lock()) turn_ = std::unique_lock(this->coordinator().catch_up_mutex());
-    }
-    void end_turn() noexcept {
-        if (turn_.owns_lock()) turn_.unlock();
-    }
-
     // `continues` says that the leader has written more during the last session than it remembers, so that another
     // session must scan those writes.
     void begin_session(std::size_t at, const MissingWrites& missing_writes, bool continues) {
-        take_turn();
+        // A follower accepts pages from one operation at a time, so threads would interrupt one another. Each waits for
+        // its turn instead, and may then learn that the follower already has everything.
+        this->take_turn(this->coordinator().catch_up_mutex());
         FollowerProgress& follower = followers_[at];
         const std::uint64_t before = std::exchange(follower.session, next_session());
         follower.replaces = missing_writes.replaces && !continues;
@@ -236,7 +228,6 @@ private:
     std::uint64_t generation_ = 0; // counts the targets
     std::vector<FollowerProgress> followers_{};
     std::uint64_t sessions_ = 0;
-    std::unique_lock<typename Coordinator::Mutex> turn_{};
     std::uint64_t cells_sent_ = 0;
 };
 

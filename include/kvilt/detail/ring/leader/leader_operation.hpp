@@ -19,7 +19,7 @@ struct PollReply {
 // First uses the leader that the coordinator remembers. If there is none, or if it does not answer or no longer leads,
 // the operation asks a majority of the voters for their status. The replies name the leader, or the replica with the
 // latest position, for which the operation then asks for votes. Several operations may do so at the same time, because
-// each voter votes once in a term.
+// each voter votes once in a term; threads of one process take turns (see ElectionLocks).
 template <class Coordinator>
 class LeaderOperation : public ParallelOperation<Coordinator> {
 public:
@@ -78,6 +78,7 @@ protected:
     // Asks the voters directly. Call it when a refusal has told of a fence.
     void poll_voters() {
         if (++attempts_ > attempts_max || this->is_outdated()) return give_up();
+        if (auto* const locks = this->coordinator().election_locks()) this->take_turn(locks->of(group_));
         ++round_;
         poll_replies_.clear();
         this->enter_latest_fence_epoch();
@@ -174,11 +175,13 @@ private:
     bool tried(const Leader& leader) const { return std::find(tried_.begin(), tried_.end(), leader) != tried_.end(); }
 
     void use_leader(const Leader& leader) {
+        this->end_turn();
         tried_.push_back(leader);
         on_leader_found(leader);
     }
 
     void give_up() {
+        this->end_turn();
         ++round_;
         on_no_leader("the replica group has no leader, and " + std::to_string(majority()) + " of " +
                      std::to_string(voters_.size()) + " nodes must be reachable to elect one");

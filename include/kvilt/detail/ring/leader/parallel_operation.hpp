@@ -7,6 +7,7 @@
 
 #include <deque>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <utility>
@@ -111,6 +112,15 @@ protected:
 
     Coordinator& coordinator() const noexcept { return coordinator_; }
 
+    // Locks `mutex` until end_turn(), or until the operation has nothing left to send. An operation holds at most one
+    // such lock, and none between two calls, so operations cannot deadlock.
+    void take_turn(typename Coordinator::Mutex& mutex) {
+        if (turn_.mutex() == &mutex) return;
+        end_turn();
+        turn_ = std::unique_lock(mutex);
+    }
+    void end_turn() noexcept { turn_ = {}; }
+
     // Whether there was a fence since the operation began.
     bool is_fenced() const noexcept { return coordinator_.fence_epoch() > fence_epoch_; }
     // From now on requests carry the latest fence epoch. Earlier replies must not be counted any more.
@@ -152,6 +162,7 @@ private:
             if (const auto sent = remove_sent(outgoing.sent.tag, outgoing.sent.node)) handle_loss(*sent);
         }
         sending_ = false;
+        end_turn();
     }
 
     Coordinator& coordinator_;
@@ -162,6 +173,7 @@ private:
     std::vector<SentRequest> unanswered_{};
     bool sending_ = false;
     std::uint64_t bytes_ = 0;
+    std::unique_lock<typename Coordinator::Mutex> turn_{};
 };
 
 } // namespace kvilt::cluster

@@ -6,6 +6,7 @@
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/ring/placement/grouped_shard_placement.hpp>
+#include <kvilt/detail/ring/protocol/election_locks.hpp>
 #include <kvilt/detail/ring/protocol/failure_detector.hpp>
 #include <kvilt/detail/ring/protocol/leader_cache.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
@@ -66,6 +67,10 @@ public:
     void set_failure_detector(const FailureDetector* failure_detector) noexcept {
         failure_detector_ = failure_detector;
     }
+
+    // Null if no other thread runs operations on the ring, as in simulations.
+    ElectionLocks<Threads>* election_locks() const noexcept { return election_locks_; }
+    void set_election_locks(ElectionLocks<Threads>* locks) noexcept { election_locks_ = locks; }
 
     bool alive(NodeId node) const {
         if (node == self_) return true;
@@ -148,6 +153,7 @@ private:
     std::size_t replication_factor_;
     bool stamps_have_times_;
     const FailureDetector* failure_detector_ = nullptr;
+    ElectionLocks<Threads>* election_locks_ = nullptr;
     typename Threads::template Atomic<std::uint64_t> wall_seen_us_{0};
     typename Threads::template Atomic<std::uint64_t> fence_epoch_{0};
     typename Threads::template Atomic<std::uint64_t> operations_; // below 2^48: see Operation::phases

@@ -1,0 +1,24 @@
+// Serializes the elections that the threads of one process run.
+#pragma once
+
+#include <kvilt/core/threads.hpp>
+
+#include <array>
+#include <cstddef>
+
+namespace kvilt::cluster {
+
+// Safety never depends on these locks, because each voter votes once per term. But if two threads elect leaders for a
+// group concurrently, the later term deposes the first leader, and writes in flight end with Errc::unknown although
+// every node is up. So a thread holds the group's lock from its poll of the voters until it has a leader, and the next
+// thread's poll finds that leader. All coordinators of a process share one instance.
+template <ThreadsTag Threads>
+class ElectionLocks {
+public:
+    typename Threads::Mutex& of(std::size_t group) noexcept { return stripes_[group % stripes_.size()]; }
+
+private:
+    std::array<typename Threads::Mutex, Threads::many ? 64 : 1> stripes_{};
+};
+
+} // namespace kvilt::cluster
