@@ -78,8 +78,8 @@ public:
         auto backend = std::make_unique<MonitoredBackend>(std::move(local), *monitor);
         event.duration = from_us(monitor->now_us() - begin_us);
         std::uint64_t cut = 0;
-        // Reads the memtable without the writer lock, because no caller can write to the store yet.
-        backend->for_each_engine([&](auto& engine) KVILT_UNCHECKED {
+        backend->for_each_engine([&](auto& engine) {
+            const detail::MutexLock lock(engine.state().writer); // background threads are already running
             event.bytes += engine.state().active->log_bytes;
             cut += engine.state().counters.bytes_cut.load();
         });
