@@ -47,8 +47,9 @@ Result<void> read_parts(const File& file, Use&& use) {
 // Returns the contents of a small file, or an empty string if it does not exist.
 KVILT_DECL Result<std::string> read_text(FileSystem& files, const std::string& path);
 
-// Identifies the store that a backup was taken from. All copies of a store share its identity. A restored backup or a
-// checkpoint has a new lineage, whereas a copy made with `cp -r` differs only in its location.
+// Identifies the store that a backup was taken from. All copies of a store share its identity, so two other things tell
+// them apart. A restored backup or a checkpoint gets a new lineage (see Manifest::lineage_name), and a copy made with
+// `cp -r` has a different location.
 struct BackupSource {
     static constexpr const char* name = "/SOURCE";
     std::string lineage{};   // empty unless kvilt created the store as a copy; empty in 0.6.0 backups

@@ -56,7 +56,7 @@ public:
 
     Result<void> run() {
         const Environment& environment = state_.disk.environment;
-        KVILT_TRY(verify_source()); // a corrupt length would derail the copy
+        KVILT_TRY(verify_source()); // a corrupt record length would break the copy
         KVILT_TRY(prepare_checkpoint(environment, directory_));
         ManifestState manifest = empty_copy();
         KVILT_TRY_ASSIGN(
@@ -66,7 +66,8 @@ public:
         KVILT_TRY_ASSIGN(scanned, log_->scan(manifest.log));
         KVILT_TRY_ASSIGN(settled, log_->finish_recovery(scanned));
         KVILT_TRY(copy());
-        // The cleaner never frees a corrupt segment, so verifying the source again catches any that was copied.
+        // Verify again to detect corruption that occurred during the copy. The cleaner never frees a corrupt segment,
+        // so any such corruption is still there.
         KVILT_TRY(verify_source());
         manifest.formats = empty_copy().formats; // the first TTL may have added a format marker during the copy
         KVILT_TRY(log_->seal());

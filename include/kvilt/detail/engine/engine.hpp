@@ -640,8 +640,8 @@ private:
         return engine;
     }
 
-    // If `ended` shows that a metadata write failed because the store is full or read-only, retries the write in the
-    // reserved space.
+    // `ended` is the result of a metadata write. If that write failed because the store is full or read-only, this
+    // retries it in the reserved space.
     template <class Append>
     Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
                                [[maybe_unused]] Append append) {
@@ -656,7 +656,7 @@ private:
         return ended;
     }
 
-    // Shards share one clock, which their router copies and settles.
+    // Shards share one TTL clock, so the router rather than the engine saves it on checkpoint and on close.
     bool is_shard() const noexcept { return state_->shard_group != nullptr; }
 
     Result<void> begin_range_tombstones_for([[maybe_unused]] const Batch& batch) {

@@ -49,7 +49,7 @@ public:
     Result<void> write(BackupWriter& to, const std::string& place) {
         if constexpr (P::durable) {
             for (const Segment& segment : segments_) {
-                KVILT_TRY(verify(segment)); // a corrupt length would derail the copy
+                KVILT_TRY(verify(segment)); // a corrupt record length would break the copy
                 KVILT_TRY(write_segment(to, place, segment));
                 KVILT_TRY(verify(segment));
             }

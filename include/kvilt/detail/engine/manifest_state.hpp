@@ -16,7 +16,7 @@
 
 namespace kvilt::engine {
 
-using Formats = std::vector<std::pair<std::string, std::string>>; // slot, format
+using Formats = std::vector<std::pair<std::string, std::string>>; // pairs of policy slot and format name
 
 // The format marker that a store acquires before its first record with a deadline is written.
 inline constexpr const char* expiry_format = "expiry";
@@ -34,8 +34,8 @@ KVILT_DECL std::string current_text(std::uint32_t number);
 KVILT_DECL std::optional<std::uint32_t> parse_current(Bytes text);
 
 // Encodes the fields of an edit as LogRecords, leaving room in front for a frame header. Edits must be idempotent,
-// because version 0.1.0 also applies their duplicates. For that reason an SSTable is removed before it is added, and an
-// edit either replaces the whole log state or only frees segments.
+// because each is stored twice and kvilt 0.1.0 applies both copies. For that reason, adding an SSTable is encoded as a
+// removal followed by an addition, and an edit either replaces the whole log state or only frees segments.
 class EditEncoder {
 public:
     std::vector<std::uint64_t> words{};

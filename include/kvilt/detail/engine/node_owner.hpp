@@ -14,10 +14,10 @@
 namespace kvilt::engine {
 
 // A copy of a store's directory is identical to the original, so it refers to the same external directories. Opening
-// them from the copy would be harmful. Ring nodes would advance to generations that the original's own nodes never
-// reached, which would make those nodes look outdated. Shards would drop every batch whose other parts are missing from
-// the copy. Only the location distinguishes a copy from the original, so an external node or shard records the path and
-// inode of its store's directory.
+// them from the copy would be harmful. External ring nodes would advance to generations that the nodes inside the
+// original never reached, making those look outdated. External shards would drop every batch whose other parts are
+// missing from the copy. Only the location distinguishes a copy from the original, so an external node or shard records
+// the path and inode of its store's directory.
 //
 // 1. A node that is physically inside the store's directory belongs to that store and needs no record.
 // 2. A node is rejected if it is inside another copy of the store, or if its recorded owner still exists elsewhere.

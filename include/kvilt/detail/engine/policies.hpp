@@ -111,8 +111,8 @@ inline constexpr std::size_t memory_bytes_min = 1_MiB;
 //
 // An LSM store gives a quarter of the budget to the block cache and limits a memtable, including its index, to a
 // twelfth. Up to four memtables can exist at once: one active, two frozen, and one that is flushed but not yet freed.
-// Each needs half as much again for partly filled segments. Spare segments take another twelfth, and files awaiting
-// deletion half a twelfth. That adds up to seven and a half twelfths, and the remainder covers memory that is freed
+// Each needs another 50% for partly filled segments. Spare segments take another twelfth, and files awaiting deletion
+// half a twelfth. Excluding the cache, that adds up to 7.5 twelfths. The rest of the budget covers memory that is freed
 // late.
 //
 // In a log-only store the cleaner enforces the budget, so only the initial size of on-disk segments is reduced.

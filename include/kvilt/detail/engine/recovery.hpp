@@ -124,7 +124,7 @@ private:
         return {};
     }
 
-    // Makes two segments fill a memtable, so that the memtable is frozen close to its size limit.
+    // Caps a segment at half the memtable size, so that the memtable is frozen close to its size limit.
     std::size_t segment_bytes_cap() const noexcept {
         if constexpr (P::tables)
             return state_->options.memtable.bytes_max / 2;

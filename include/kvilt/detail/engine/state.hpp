@@ -212,7 +212,9 @@ struct State {
     // A log-only store never replaces its memtable, so its readers load this pointer without the lock.
     MemTableInstance<P>* active KVILT_GUARDED_BY(writer_lock) = nullptr;
     std::size_t live_bytes KVILT_GUARDED_BY(writer_lock) = 0; // log-only stores: live records plus frame headers
-    SegmentNumber stale_until = 0; // up to this segment, a version may follow the tombstone that hides it
+    // Up to and including this segment, an old version of a key may come later in the log than the tombstone that hides
+    // it. See Recovery::index_recovered().
+    SegmentNumber stale_until = 0;
     [[no_unique_address]] kvilt::detail::ExclusiveUse<Threads> exclusive_use{};
 
     // Returns the manifest of an open engine. Only recovery, which runs before the engine is shared, uses

@@ -40,7 +40,8 @@ public:
 
     Deadline now() const { return clock_->now(); }
 
-    // Returns true if a reader, either now or at a snapshot, sees a value when `cell` is the newest version of a key.
+    // Returns true if a reader would see a value when `cell` is the newest version of a key. The first overload reads
+    // at the current time, and the second at a snapshot.
     [[gnu::always_inline]] bool shows(const Cell& cell) const {
         if (cell.kind != Kind::put) return false;
         return cell.stamp.empty() || DeadlineStamp::read(cell) > now();
@@ -86,7 +87,7 @@ public:
         mark.now = now;
     }
 
-    // Returns true if some snapshot may have reached `older` but not `newer`.
+    // Returns true if there may be a snapshot that is at or after `older` but before `newer`.
     bool any_between(const Moment& older, const Moment& newer) const {
         if (Base::any_between(older, newer)) return true;
         const detail::MutexLock lock(times_mutex_);

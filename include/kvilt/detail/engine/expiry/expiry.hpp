@@ -33,7 +33,7 @@ struct SnapshotsOf<P> {
 // 4. All engines of a store share one clock. In a sharded store, the first shard holds the CLOCK file and the `expiry`
 //    format marker.
 // 5. The file and the marker are both durable before the first record with a deadline is written; see enable().
-// 6. The clock is settled only after every engine has closed, because closing may still read the time.
+// 6. The clock's final time is saved only after every engine has closed, because closing may still read the time.
 // 7. An engine with a worker thread checks for expired records once a second. In a log-only store without a worker,
 //    writers sweep in proportion to the bytes that they write.
 template <class P>

@@ -88,8 +88,9 @@ private:
     static constexpr std::size_t copy_bytes = 512; // one sector, which a device writes atomically
     static constexpr std::size_t file_bytes = 2 * copy_bytes;
 
-    // Two upper bounds on the times that now() has returned. `time` always holds. `at_boot` plus the current monotonic
-    // time is much tighter but holds only until a reboot. It lets a process pick up where a killed one left off.
+    // Two upper bounds on the times that now() has returned. `time` is always valid. `at_boot` plus the current
+    // monotonic time is a much tighter bound, but is valid only until a reboot. It lets a process pick up where a
+    // killed one left off.
     struct Stored {
         Deadline time = 0;
         std::uint64_t boot_id = 0; // 0 if `at_boot` is not set
@@ -135,7 +136,7 @@ private:
         exact_ = std::clamp(stored.at_boot + ticks_, stored.time - std::min(stored.time, ahead_us), stored.time);
     }
 
-    // Writes two identical copies. read() takes the later times among the copies that are intact.
+    // Writes two identical copies. read() uses the latest times that it finds in any intact copy.
     static Result<void> write(File& file, const Stored& stored) {
         std::string text;
         for (std::size_t copy = 0; copy < file_bytes; copy += copy_bytes) {

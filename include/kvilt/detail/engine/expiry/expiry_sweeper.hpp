@@ -11,8 +11,8 @@
 
 namespace kvilt::engine {
 
-// Tracks when a quarter of each full segment will have expired, and scans the segment at that time. Each record is
-// therefore scanned only a few times, no matter how widely the deadlines vary.
+// Scans each full segment again whenever another quarter of its bytes has expired. Each record is therefore scanned
+// only a few times, no matter how widely the deadlines vary.
 template <class P>
     requires(!P::tables)
 class ExpirySweeper {

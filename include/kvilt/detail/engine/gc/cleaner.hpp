@@ -52,9 +52,9 @@ public:
         return clean_and_make_room(body_bytes, grows);
     }
 
-    // Scans at least `bytes` of the oldest segments, never including the active one. Verification is only trusted for
-    // the duration of one call, because the next call may come days later. The call therefore scans everything that it
-    // has verified, even if that exceeds `bytes`.
+    // Scans at least `bytes` of the oldest segments, never including the active one. A frame that one call has verified
+    // is not trusted by the next, which may come days later. Each call therefore scans every frame that it verifies,
+    // even if that exceeds `bytes`.
     Result<void> step(std::size_t bytes) KVILT_REQUIRES(writer_lock) {
         std::size_t scanned = 0;
         for (std::uint32_t verified_end = 0; scanned < bytes || cursor_.offset < verified_end;) {
@@ -78,9 +78,9 @@ public:
         return {};
     }
 
-    // Frees the segments that have been scanned (invariant 4). If a step fails, all of them wait for the next call.
-    // Otherwise recovery could restore an old segment without the tombstones of a newer one, and erased keys would
-    // reappear. The copies are known to be in segment `copied_to` or later.
+    // Frees the segments that have been scanned (invariant 4). If any step fails, none of them is freed until the next
+    // call. Freeing only some could let recovery restore an old segment without the tombstones of a newer one, and
+    // erased keys would reappear. `copied_to` is the lowest segment that may contain copies.
     KVILT_REQUIRES(maintainer_lock)
     KVILT_EXCLUDES(writer_lock)
     Result<void> release(SegmentNumber copied_to = 0)
@@ -152,7 +152,7 @@ public:
         return {};
     }
 
-    // Returns true if a freshly recovered log is mostly garbage. This allows much less slack than a running store does,
+    // Returns true if a freshly recovered log is mostly garbage. The threshold is much lower than for a running store,
     // because every open has to read the whole log.
     bool overdue() KVILT_REQUIRES(writer_lock) {
         sweep_ranges(~std::size_t{0});
@@ -309,7 +309,7 @@ private:
 
     // Returns true if the victim consists of a few large records, all of them live. Copying it would cost as much as
     // the original write and gain nothing, so it stays in place. CleaningOrder relies on such a segment containing no
-    // hidden records.
+    // records that a tombstone already hides.
     bool stays_in_place() KVILT_REQUIRES(writer_lock) {
         const std::size_t records_max =
             P::evicting ? 1 : state_.log->used_bytes(cursor_.number) / sizes_.large_bytes_min();
@@ -411,7 +411,8 @@ private:
         if (sweeper_.drop_hidden(*head)) return false;
         if (head->older() != nullptr) chains_.prune(*head);
         if (state_.snapshots.hides(*head)) {
-            // All older versions of the key were in older segments, which have already been cleaned.
+            // A tombstone can normally be dropped, because the older versions of its key were in segments that have
+            // already been cleaned.
             if (head->older() != nullptr || cursor_.number <= state_.stale_until) return true;
             state_.live_bytes -= State<P>::weight(*head);
             state_.active->index.erase(head);
@@ -466,7 +467,7 @@ private:
     std::vector<SegmentNumber> scanned_ KVILT_GUARDED_BY(writer_lock){};
     std::size_t frame_bytes_max_ KVILT_GUARDED_BY(writer_lock) = 0; // largest frame that the active segment accepts
     bool device_full_ KVILT_GUARDED_BY(writer_lock) = false;        // set until a put can start a segment again
-    // Reserve that puts must leave; 0 if it has not been allocated since open.
+    // The size of the reserve, which puts may not use. It is 0 until the reserve is first allocated after open.
     std::size_t reserve_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;
 };
 

@@ -48,8 +48,8 @@ public:
         }
     }
 
-    // If the device is slower than the writers, cleaned segments pile up. This sets the flag that makes writers help to
-    // free them before the log reaches twice the live bytes.
+    // If the device is slower than the writers, cleaned segments pile up. This sets State::freeing_lags, which makes
+    // writers help to free those segments before the log grows to twice the size of the live data.
     void update_freeing_lags() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable) {
             const std::size_t live = state_.live_bytes;
@@ -87,8 +87,9 @@ public:
         return std::max(large_bytes_min() - 1, state_.live_bytes / 64);
     }
 
-    // The reserve is twice the segment size, which is enough to copy a segment even after erases have used a quarter of
-    // it. A young store needs less, because its next segment is at most twice as large as its largest so far.
+    // The reserve is twice the segment size, which leaves enough to copy a segment even after erases have used a
+    // quarter of the reserve. A new store needs less, because its next segment is at most twice as large as its largest
+    // so far.
     std::size_t reserve_bytes() const KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable) {
             if (state_.options.log.spare_bytes_max == 0) return 0;

@@ -34,7 +34,7 @@ public:
     static constexpr bool needs(const LogRecord&, SegmentNumber) noexcept { return false; }
 };
 
-// Sweeps range tombstones oldest first, each one once no snapshot predates it.
+// Sweeps range tombstones oldest first. A tombstone is not swept while any snapshot predates it.
 template <class P>
     requires(P::erases_ranges && !P::tables)
 class RangeSweeper<P> {

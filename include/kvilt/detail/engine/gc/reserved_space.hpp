@@ -20,7 +20,7 @@ namespace kvilt::engine {
 // a quarter for their tombstones. The cleaner may use all of it, because it must copy a segment before freeing it.
 enum class ReservedSpaceUse : std::uint8_t { puts, erases, copies };
 
-// During its lifetime, the engines of a ring accept metadata writes even if their devices are full or damaged.
+// While this object exists, a ring's engines accept metadata writes even if their devices are full or damaged.
 class ReserveAccess {
 public:
     explicit ReserveAccess(std::shared_ptr<ReserveUsers> users) noexcept : users_(std::move(users)) { ++*users_; }

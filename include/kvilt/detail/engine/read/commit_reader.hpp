@@ -105,8 +105,8 @@ private:
         return {};
     }
 
-    // Stores the frame in frame_ if it contains new commits, and skips it otherwise. The cleaner's copies are never
-    // new.
+    // Stores the frame in frame_ if it contains new commits, and skips it otherwise. Records that the cleaner has
+    // copied do not count as new.
     Result<void> examine(const Frame& frame) {
         Sequence lowest = 0;
         bool descriptor = frame.kind == FrameKind::part;

@@ -17,8 +17,8 @@
 
 namespace kvilt::engine {
 
-// Each range is tagged with a Moment. A reader that has reached both its sequence and its time would find no key in the
-// range. A writer removes a key from the ranges before publishing a put to it, so a range never hides a live key.
+// Each range is tagged with a Moment (a sequence number and a time), and is empty for every reader at or after that
+// Moment. A writer removes a key from the ranges before publishing a put to it, so a range never hides a live key.
 // `Readers` is the snapshot registry. Thread-safe under threads::Many.
 template <ThreadsTag Threads, class Readers = Snapshots<Threads>>
 class EmptyRanges {
@@ -129,8 +129,9 @@ public:
             ranges_.update_any();
         }
 
-        // Records that a reader at `since` found no key between the start of the range (its end, in reverse) and
-        // `reached`. The recorded range stops short of any key that was put in the meantime.
+        // Records that a reader at `since` found no key between the start of the range and `reached`. A reverse scan
+        // starts at the end of the range instead. The recorded range stops short of any key that was put in the
+        // meantime.
         void add_range(const std::string& reached, const Moment& since) {
             const detail::MutexLock lock(ranges_.mutex_);
             if (broken_) return;
@@ -167,8 +168,8 @@ public:
     }
 
 private:
-    // About two megabytes with short keys. All ranges are dropped when their number reaches this limit, or after this
-    // many puts without any scan skipping a range. The next scan then walks over the erased keys once more, which is
+    // All ranges are dropped when there are this many of them (about two megabytes with short keys), or after this many
+    // puts during which no scan has skipped a range. The next scan then walks over the erased keys once more, which is
     // cheap compared with those puts.
     static constexpr std::size_t ranges_max = 16 << 10;
 
@@ -210,8 +211,8 @@ private:
             range->second.to = std::string(key);
     }
 
-    // Returns the range that starts where this one ends (in reverse, that ends where this one starts), or end(). The
-    // two are merged unless a snapshot can tell them apart.
+    // Returns the adjacent range in scan direction, or end() if no range touches `range` on that side. The two are
+    // merged unless a snapshot can tell them apart.
     Place next_touching(Place range, bool reverse) KVILT_REQUIRES(mutex_) {
         if (reverse && range == ranges_.begin()) return ranges_.end();
         const Place lower = reverse ? std::prev(range) : range;

@@ -87,7 +87,8 @@ public:
     // blocks that were read before, so call it before storing the entry elsewhere under a new checksum. It costs one
     // checksum of the entry's frame or block, unless that is already in `verified`.
     Result<void> verify_current(Verified& verified) const {
-        // In the WAL, the stamp directly follows the header, so a corrupt length cannot move it into another frame.
+        // Locate the entry by the byte before its stamp. In the WAL, the stamp directly follows the record header, so a
+        // corrupt length cannot move this address into another frame.
         const char* const address = (reverse_ ? reverse_source_ : record_->cell.stamp.data()) - 1;
         for (const Bytes known : verified.extents)
             if (reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(known.data()) <
@@ -179,8 +180,8 @@ private:
         Mark at_{};
     };
 
-    // Charges a scan over several runs to the read counter that triggers compactions. For each extra run, a seek costs
-    // as much as eight point reads, and eight steps cost as much as one.
+    // Adds the cost of a scan over several runs to the read counter that triggers compactions. For each extra run, a
+    // seek counts as eight point reads, and every eight steps count as one point read.
     class ReadCounter {
     public:
         ReadCounter() = default;
@@ -254,8 +255,9 @@ private:
         return skip_key(record_->key) && find_visible() && (shows(record_->cell) || skip_erased_keys());
     }
 
-    // A queue repeatedly asks for its first entry. To keep that fast, a scan starts after any known empty range and
-    // records how far the range now extends. The next scan then has to step over only the keys erased in between.
+    // A store that is used as a queue is repeatedly scanned for its first entry. To keep that fast, a scan starts after
+    // any known empty range and records how far the range now extends. The next scan then has to step over only the
+    // keys erased in between.
     bool first_forwards(Bytes from) {
         std::optional<std::string> bound;
         if (state_->empty_ranges.any()) bound = state_->empty_ranges.skip(from, moment(), false);
@@ -381,7 +383,7 @@ private:
 
     static constexpr std::size_t erased_max = 16; // beyond this, looking up an empty range is cheaper
 
-    // Counts one more erased key in a run that has `erased` keys so far.
+    // Increments `erased`, the number of consecutive erased keys, and periodically tries to skip ahead.
     void count_erased(std::size_t& erased) {
         reads_.step();
         if (++erased % erased_max == 0) [[unlikely]]

@@ -44,7 +44,7 @@ public:
 
     static Moment moment_of(Mark at) noexcept { return {at}; }
 
-    // Returns true if a reader, either now or at a snapshot, sees a value when `cell` is the newest version of a key.
+    // Returns true if a reader would see a value when `cell` is the newest version of a key.
     [[gnu::always_inline]] static bool shows(const Cell& cell) noexcept { return cell.kind == Kind::put; }
     [[gnu::always_inline]] static bool shows(const Cell& cell, Mark) noexcept { return shows(cell); }
 
@@ -84,7 +84,7 @@ public:
         return first != live_.end() && *first < newer;
     }
 
-    // Returns true if some snapshot may have reached `older` but not `newer`.
+    // Returns true if there may be a snapshot that is at or after `older` but before `newer`.
     bool any_between(const Moment& older, const Moment& newer) const { return needed(older.sequence, newer.sequence); }
 
     // Returns the lowest registered sequence, or the maximum Sequence if there are no snapshots.

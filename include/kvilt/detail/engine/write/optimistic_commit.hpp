@@ -131,7 +131,7 @@ public:
 private:
     static constexpr std::size_t steps_under_lock = 1'000; // log records, or a few tens of microseconds
     static constexpr std::size_t catch_ups_max = 3;
-    // The lease can be generous, because it only needs to expire when a transaction is waiting for another writer.
+    // The lease can be generous. Its only purpose is to break the deadlock if a transaction waits for a blocked writer.
     static constexpr int lease_factor = 4;
     static constexpr std::chrono::milliseconds lease_min{100};
 

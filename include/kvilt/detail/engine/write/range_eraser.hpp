@@ -36,8 +36,9 @@ public:
             KVILT_TRY_ASSIGN(few, find_few(engine));
             if (!few) return false;
         }
-        // Each scan used its own snapshot, so a key may have moved from an unscanned range or shard to one that was
-        // already scanned. Only the commit can detect that, so it is needed even if every scan was empty.
+        // Each scan used its own snapshot, so a concurrent batch may have moved an entry from a range or shard that we
+        // had not yet scanned to one that we had. Only the commit can detect that, so it is needed even if every scan
+        // was empty.
         if (!keys_.empty() || changes_.size() * ranges_.size() > 1) {
             KVILT_TRY_ASSIGN(committed, commit(options));
             if (!committed) return false;

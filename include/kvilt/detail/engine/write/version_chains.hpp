@@ -30,7 +30,8 @@ public:
     // calls examine eight versions, and roughly one call in n / 8 examines the whole chain. This keeps a chain within a
     // small multiple of its minimum length, at an amortized cost that does not depend on that length.
     void prune(LogRecord& newest) noexcept KVILT_REQUIRES(writer_lock) {
-        // If no older versions exist, any link must be corrupt, so clear it. Links are not checksummed.
+        // If the store holds no older versions at all, any link must be corrupt (links are not checksummed), so clear
+        // it.
         if constexpr (!P::tables)
             if (state_.copies.bytes() == 0 && left_in_log_ == 0) return newest.set_older(nullptr);
         const std::size_t snapshots = state_.snapshots.count();

@@ -304,7 +304,7 @@ public:
         state_.log->limit_segment_bytes(step);
         for (std::size_t left = state_.reserved_space.bytes(); !add_segment(body_bytes);) {
             if (left == 0) return false;
-            left -= std::min(left, step); // release it gradually, or a flush would consume all of it
+            left -= std::min(left, step); // shrink in steps, or a flush would take all the freed space
             state_.reserved_space.shrink(left, state_.disk, *state_.log);
         }
         return true;
@@ -414,7 +414,7 @@ private:
         });
     }
 
-    // Like unlink_older_versions(), but for when snapshots exist or have left version copies behind. A tombstone stays
+    // Like unlink_older_versions(), but used when snapshots exist or have left version copies behind. A tombstone stays
     // in the index while it hides an older version.
     [[gnu::noinline]] void detach_older_versions(const Frame& frame) noexcept KVILT_REQUIRES(writer_lock) {
         // The lambda runs under the caller's lock.
