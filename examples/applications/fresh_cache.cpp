@@ -151,7 +151,7 @@ int main() {
         expect(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL, "the shop was killed while writing");
     }
 
-    // The shop committed more sales than it sent before it was killed, so the cache catches up from its position.
+    // The shop was killed before it had sent all of its commits, so the cache catches up from its last position.
     auto shop = Shop::open("shop").value();
     auto feed = kvilt::subscribe(shop, cache.position()).value();
     while (const auto commit = feed.next().value())

@@ -1,5 +1,5 @@
-// A bank ledger built on transactions. Several threads move money between accounts and number their transfers without
-// gaps, while another thread checks that the total never changes.
+// A bank ledger built on transactions. Several threads move money between accounts and give each transfer the next
+// consecutive number, while another thread checks that the total never changes.
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"

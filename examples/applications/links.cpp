@@ -1,5 +1,5 @@
-// A URL shortener with two typed maps in one store: the links, whose hit counters several threads update, and a queue
-// of notifications for the owners of removed links. The process is killed, and both maps survive the restart.
+// A URL shortener with two typed maps in one store. One holds the links, whose hit counters are updated by several
+// threads. The other is a queue of notifications for the owners of removed links. Both survive a process crash.
 #include <kvilt/kvilt.hpp>
 
 #include "../run_until_killed.hpp"

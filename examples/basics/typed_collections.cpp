@@ -1,4 +1,4 @@
-// The everyday operations on plain keys, maps, TTLs and transactions, in the form that the guides quote.
+// Everyday operations on plain keys, maps, TTLs and transactions. The guides quote excerpts from this file.
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"

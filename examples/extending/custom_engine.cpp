@@ -1,6 +1,6 @@
 // A custom backend. The store forwards its calls to a client class that you write, and adds typed values and maps on
-// top. A real client would talk to a server; this one keeps its data in memory, so that only the required interface
-// remains.
+// top. A real client would talk to a server; this one keeps its data in memory, so that the example shows only
+// the required interface.
 #include <kvilt/map.hpp>
 #include <kvilt/remote/store.hpp>
 

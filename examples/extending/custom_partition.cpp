@@ -1,5 +1,5 @@
 // A custom partition policy that keeps all of a tenant's keys ("tenant/...") in one shard. The program checks the
-// policy against the library's laws and then uses it in a store.
+// policy with the library's conformance tests (kvilt::laws) and then uses it in a store.
 #include <kvilt/compose/describe.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/cache.hpp>
@@ -40,7 +40,7 @@ struct ByTenant {
         std::size_t shards() const { return shards_; }
         const NodeList& nodes() const { return nodes_; }
         NodeId owner(ShardId shard) const { return {shard}; }
-        // A shard's replicas are on its owner and on the nodes that follow it.
+        // Places a shard's replicas on the node that owns the shard and on the next nodes in order.
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
             order.clear();
             const auto count = static_cast<std::uint32_t>(nodes_.size());

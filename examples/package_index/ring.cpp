@@ -1,5 +1,5 @@
-// Step 5 of the demo: a ring with three replicas per package adds nodes and replaces a failed one while a thread keeps
-// writing. It then spreads the load of a hot key prefix across its nodes.
+// Step 5 of the demo: grows a ring with three replicas per package and replaces a failed node, while another thread
+// keeps writing. It then spreads the load of a hot key prefix across the nodes.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/rebalancer.hpp>
 

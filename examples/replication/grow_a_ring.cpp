@@ -50,7 +50,7 @@ int main() {
     expect(orders.get("order 9999").value() == "open", "no key is lost when a node leaves");
 
     orders.close().value();
-    orders = Orders::open("disks/1/ring", options).value(); // the original options, which list the first three nodes
+    orders = Orders::open("disks/1/ring", options).value(); // these options still list only the first three nodes
     expect(orders.cluster().nodes().size() == 3, "the ring remembers its current members");
     expect(orders.get("order 7").value() == "paid", "it also remembers their directories");
 }

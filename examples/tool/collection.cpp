@@ -105,7 +105,7 @@ bool Collection::show_key(kvilt::Bytes bytes, std::string& to) const {
     bytes.remove_prefix(prefix.size());
     if (is_table(*this)) {
         if (bytes.size() < 2) return false;
-        bytes.remove_suffix(2); // the `placed` suffix
+        bytes.remove_suffix(2); // drops `placed`, the u16 at the end of a table's key
     } else if (is_bytes(key_type_.root())) {
         append_json_string(to, bytes);
         return true;
@@ -144,7 +144,7 @@ kvilt::Result<kvilt::Range> Collection::range_of(const std::string& text) const 
     if (!json) return refuse("must be valid JSON, got " + text);
     if (one_member) json = Json{.kind = Json::Kind::array, .items = {*json}};
     if (const auto refusal = JsonReader<KeyFormat>(bytes).read(*json, type)) return refuse(*refusal);
-    if (is_table(*this)) return kvilt::prefix(bytes); // the `placed` suffix follows
+    if (is_table(*this)) return kvilt::prefix(bytes); // a table's stored key ends with two more bytes
     return kvilt::between(bytes, bytes);
 }
 

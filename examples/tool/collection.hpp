@@ -1,5 +1,5 @@
 // Reads the maps and tables from a store's catalogue, and converts their rows to and from JSON.
-// docs/formats/maps.md
+// See docs/formats/maps.md for the layout.
 #pragma once
 
 #include <kvilt/detail/codec/schema_tree.hpp>

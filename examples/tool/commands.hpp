@@ -26,7 +26,7 @@ kvilt::Result<void> copy(const std::string& from, const std::string& to);
 kvilt::Result<void> compact(const std::string& store);
 struct SalvageChoices {
     std::string older_copy{};    // see kvilt::SalvageOptions
-    bool without_tables = false; // the policies to assume if every manifest has been lost
+    bool without_tables = false; // these two flags describe the store if all of its manifests are lost
     bool without_log = false;
 };
 // Copies all readable data from a corrupt store to a new directory, and reports what was lost.

@@ -101,7 +101,7 @@ private:
         kvilt::cluster::MergedScan<P> scan_;
     };
 
-    std::unique_ptr<Engine> engine_{}; // a sharded store uses router_ instead
+    std::unique_ptr<Engine> engine_{}; // null in a sharded store, which uses router_
     std::unique_ptr<Router> router_{};
     std::vector<Engine*> engines_{};
 };

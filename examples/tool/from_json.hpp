@@ -1,5 +1,5 @@
 // Encodes keys and values that are given as JSON. This is the inverse of to_json.hpp.
-// docs/formats/typed.md
+// See docs/formats/typed.md for the encodings.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -248,7 +248,7 @@ private:
         return {};
     }
 
-    // Prepends a path component to an error message. The message starts either with "must" or with a partial path.
+    // Prepends a path component to an error message, which starts either with "must" or with the rest of the path.
     static std::string at(const std::string& place, const std::string& refusal) {
         return refusal.starts_with("must") ? place + " " + refusal : place + refusal;
     }

@@ -1,5 +1,5 @@
 // The kvilt command-line tool, which inspects and maintains a store without the application that wrote it.
-// docs/reference/tool.md
+// See docs/reference/tool.md for the commands.
 #include <kvilt/version.hpp>
 
 #include "commands.hpp"

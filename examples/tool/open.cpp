@@ -66,7 +66,7 @@ Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory
     return {};
 }
 
-// Fails if only the application itself can safely write to this store.
+// Fails if the tool cannot safely write to this store, which must then be left to the application.
 Result<void> check_writable(kvilt::FileSystem& files, const std::string& directory, const Formats& formats,
                             const StoredPartition::Options& partition, Access access) {
     if (access == Access::write && partition.shards > 0 && !StoredPartition::Map(partition).known())
@@ -117,7 +117,7 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access acce
     const std::string& holder = store.error().subject;
     std::cerr << "kvilt: " << holder.substr(0, holder.rfind(": "))
               << "; reading a snapshot of the data written so far\n";
-    for (int attempts = 5;; --attempts) { // an inconsistent copy can look corrupt
+    for (int attempts = 5;; --attempts) { // retry: a copy of a live store can look corrupt
         KVILT_TRY_ASSIGN(frozen, FrozenFiles::take(directory));
         store = open_files(frozen->directory(), access);
         if (store) (*store)->frozen_ = std::move(frozen);

@@ -1,5 +1,5 @@
-// Opens a store without the application that wrote it. The directory records every policy that affects the files. It
-// does not record the in-memory index, which leaves no trace on disk.
+// Opens a store without the application that wrote it. This is possible because the manifest records every policy that
+// affects the files. The choice of memtable index does not affect them.
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -103,7 +103,8 @@ struct Speeds {
 // Creates a store with `rows` rows and benchmarks it.
 kvilt::Result<Speeds> measure_speeds(const std::string& directory, std::uint64_t rows, std::size_t value_bytes);
 
-// Open the two kinds of engine; see engine_store.hpp. For an unsharded store, `partition.shards` is 0.
+// These functions open a store with and without SSTables, respectively (see engine_store.hpp). `partition.shards` is 0
+// if the store is not sharded.
 kvilt::Result<std::unique_ptr<Store>> open_with_tables(const std::string& directory, const Formats& formats,
                                                        const StoredPartition::Options& partition, Access access);
 kvilt::Result<std::unique_ptr<Store>> open_without_tables(const std::string& directory, const Formats& formats,

@@ -1,5 +1,5 @@
 // Encodes a row given as JSON, along with its index entries.
-// docs/formats/maps.md
+// See docs/formats/maps.md for the layout.
 #include <kvilt/detail/core/row_key.hpp>
 
 #include "collection.hpp"

@@ -103,7 +103,7 @@ private:
     static constexpr std::size_t levels_max = 1'024; // limits recursion to avoid a stack overflow
 
     bool part(const SchemaPart& type, std::string& to) {
-        if (work_left_ == 0 || ++levels_ > levels_max) return false; // too complex for its size, so corrupt
+        if (work_left_ == 0 || ++levels_ > levels_max) return false; // only corrupt data exceeds these limits
         --work_left_;
         const bool good = any(*type.type, to);
         --levels_;
