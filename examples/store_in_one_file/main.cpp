@@ -1,4 +1,4 @@
-// Uses maps and transactions without instantiating a store, which only bank.cpp does.
+// Uses maps and transactions without instantiating a store. The store is instantiated only in bank.cpp.
 #include <kvilt/transaction.hpp>
 
 #include "../expect.hpp"

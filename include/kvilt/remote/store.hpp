@@ -19,7 +19,7 @@
 
 namespace kvilt {
 
-/// A store backed by an external system such as etcd or Redis, created with `assemble<remote::Etcd>`, for example.
+/// A store backed by an external system such as etcd or Redis. For example, `assemble<remote::Etcd>` uses etcd.
 ///
 /// It has the same interface as kvilt::Store, including typed keys and values, maps and tables, as far as the engine
 /// supports each operation.

@@ -55,7 +55,8 @@ public:
     void abandon() noexcept { open_.store(false, std::memory_order_relaxed); }
 
 private:
-    // Held for at most three pointer writes. A threads::One store must not depend on std::mutex.
+    // Used instead of std::mutex, which a threads::One store must not depend on. Spinning is cheap because the lock is
+    // held for at most three pointer writes.
     struct SpinLock {
         void lock() noexcept {
             while (held.exchange(true, std::memory_order_acquire)) ::sched_yield();

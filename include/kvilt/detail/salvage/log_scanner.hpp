@@ -23,7 +23,8 @@ struct CommitPart {
 // all segments in memory.
 class LogScanner {
 public:
-    // Skips commits up to `flushed`, which are in SSTables. `cleaned` means that the store has no SSTables.
+    // Skips commits up to `flushed`, which are already in SSTables. Set `cleaned` for a log-only store, whose log is
+    // reclaimed by the cleaner instead of being flushed to SSTables.
     LogScanner(FileSystem& files, const Inventory& inventory, Sequence flushed, bool cleaned)
         : files_(&files), inventory_(&inventory), flushed_(flushed), cleaned_(cleaned), last_commit_(flushed) {}
 

@@ -68,7 +68,7 @@ public:
     // The directory and any missing parents become durable immediately.
     KVILT_DECL int create_directory(const Path& path);
 
-    // Adds an entry as if it had always been there: it is durable, and pending changes of the name are dropped.
+    // Adds a directory entry that is durable immediately, and discards any unsynced changes to that entry.
     KVILT_DECL static void make_durable(Node& directory, const std::string& name, const NodePtr& node);
 
     KVILT_DECL static void sync(Node& directory);

@@ -60,7 +60,8 @@ public:
         }
     }
 
-    // Scanning four bytes for each byte appended keeps up as long as no more than three quarters of the log is live.
+    // The cleaner normally scans four bytes for each byte appended. That is enough to keep up with writes as long as
+    // at most three quarters of the log is live.
     std::size_t bytes_to_scan(std::size_t appended) const KVILT_REQUIRES(writer_lock) {
         return appended * (over(limit() + limit() / 8) ? 16 : 4);
     }

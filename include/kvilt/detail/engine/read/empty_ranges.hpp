@@ -168,9 +168,9 @@ public:
     }
 
 private:
-    // All ranges are dropped when there are this many of them (about two megabytes with short keys), or after this many
-    // puts during which no scan has skipped a range. The next scan then walks over the erased keys once more, which is
-    // cheap compared with those puts.
+    // The maximum number of ranges (about two megabytes with short keys). Reaching it drops all of them. They are also
+    // dropped if ranges_max puts go by without any scan skipping a range. The next scan then walks over the erased keys
+    // again, which is cheap compared with those puts.
     static constexpr std::size_t ranges_max = 16 << 10;
 
     static constexpr std::size_t erased_per_note = 64;

@@ -20,8 +20,8 @@ public:
 
     explicit Reader(const State<P>& state) : state_(state) {}
 
-    // The three lookups below are unchecked because they load State::active without the writer lock. They do so only in
-    // log-only stores, where the pointer never changes.
+    // The three lookups below opt out of thread-safety analysis because they load State::active without the writer
+    // lock. This is safe because they load it only in log-only stores, where the pointer never changes.
 
     // Calls `use(const Record&)` with the newest record of `key` at or below `at`, which may be a tombstone. Returns
     // false if there is no such record.

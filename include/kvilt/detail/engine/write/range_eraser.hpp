@@ -50,8 +50,8 @@ public:
 
 private:
     // Every range tombstone slows down later reads and range erases, and causes maintenance to rewrite files. Programs
-    // often erase thousands of small ranges in a row, so a range tombstone is used only if it covers more keys than
-    // both this limit and the number of live range tombstones.
+    // often erase thousands of small ranges in a row, so small ranges are erased key by key. A range tombstone is
+    // written only if it would cover more than max(range_tombstone_keys_min, number of live range tombstones) keys.
     static constexpr std::size_t range_tombstone_keys_min = 64;
 
     static CommitCursor begin(const State<P>& state) {

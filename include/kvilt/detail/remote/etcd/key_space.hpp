@@ -83,8 +83,8 @@ void visit_stored(const std::string& prefix, const Range& range, Visitor visit) 
     if (!range.to || stored.from < stored.end) visit(std::move(stored));
 }
 
-// Calls visit(StoredRange) for each part of a range to read, in order. For KeySpace::user, these are the parts before
-// and after the rows of collections.
+// Calls visit(StoredRange), in key order, for each part of `range` that lies in the key space `rows`. KeySpace::user
+// excludes collection rows, so it yields the parts before and after them.
 template <class Visitor>
 void visit_parts(const std::string& prefix, const Range& range, KeySpace rows, Visitor visit) {
     const auto pass_on = [&](const Range& part) { visit_stored(prefix, part, visit); };
