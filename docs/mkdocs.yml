@@ -51,7 +51,7 @@ extra:
     guides/ttl.md: [TTL, expire, expiry, expiration]
     guides/durability.md: [durable, durability, fsync]
     guides/transactions.md: [transactions]
-    guides/schema_migrations.md: [schema, migration, field]
+    guides/schema_migrations.md: [schema, migration, field, struct]
     guides/backup.md: [backup, restore, checkpoint]
     guides/change_feed.md: [CDC, subscribe]
     guides/monitoring.md: [monitoring, metrics]

@@ -7,9 +7,12 @@
 
 using namespace kvilt;
 
-using Cache = Store<memtable::Cache<>>;                                         // in memory, with eviction
-using Durable = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>; // a WAL and an LSM tree
-using Ring = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>,     // Dynamo-style replication
+// In memory, with eviction
+using Cache = Store<memtable::Cache<>>;
+// A WAL and an LSM tree
+using Durable = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+// Dynamo-style replication
+using Ring = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, // on each node
                    partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
 
 int main() {
