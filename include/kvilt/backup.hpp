@@ -175,7 +175,7 @@ public:
         KVILT_TRY(files.create_directory(next.directory));
         engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
         if (auto written = write_all(writer, engines, root, hold, nodes, source); !written) {
-            (void)remove_tree(next.directory); // it may have filled the disk
+            (void)remove_tree(next.directory); // the partial backup may have filled the disk
             return std::unexpected(std::move(written).error());
         }
         KVILT_TRY(files.rename(next.directory, path_of(next.number)));
@@ -191,7 +191,7 @@ private:
     using Place = engine::BackupWriter::Place;
     static constexpr const char* incomplete = ".incomplete";
 
-    // The backups of one copy of the store.
+    // The backups that were made from the same copy of a store, such as the original or a restored replacement.
     struct Series {
         engine::BackupSource source{};       // the source of the latest backup
         std::vector<const Place*> backups{}; // newest first
@@ -213,7 +213,7 @@ private:
     template <class Backend>
     Result<Backup> add_nodes(Backend& ring) {
         if constexpr (!Backend::Ring::P::durable) KVILT_TRY(ring.flush());
-        // Until the files are pinned, no shard may move between nodes and no tombstone may be purged.
+        // These locks prevent shard moves and tombstone purges until the backup has pinned its files.
         std::unique_lock members(ring.upkeep().members_mutex);
         std::unique_lock others(ring.operator_mutex());
         const cluster::OpenNodes nodes(ring);
@@ -273,16 +273,18 @@ private:
     KVILT_DECL Result<void> copy_all(const std::vector<Place>& places, const Place& one, const std::string& target,
                                      std::vector<NodeId>& lost);
 
-    // Returns a path to the file. If it was deleted from this backup, another backup in `all` may still have it.
+    // Returns the path of `file` in the backup `one`. If the file is missing there, looks for it in the backups in
+    // `all`.
     KVILT_DECL std::string find_file(const Place& one, const engine::BackupFile& file,
                                      const std::vector<std::uint64_t>& all) const;
 
-    // Verifies a file that the backups in `all` share, and relinks it where it is missing or damaged. Returns the
-    // backups in which it could not be repaired.
+    // Verifies a file that is shared by the backups in `all`. Where the file is missing or damaged, replaces it with a
+    // link to an intact copy. Returns the numbers of the backups that could not be repaired.
     KVILT_DECL Result<std::vector<std::uint64_t>> find_lost(const std::vector<std::uint64_t>& all,
                                                             const engine::BackupFile& file);
 
-    // Returns the backups of one series that keep_last(count) deletes. Both lists are ordered newest first.
+    // Returns the subset of `backups` that keep_last(count) deletes. `backups` must belong to one series. Both the
+    // input and the result are ordered newest first.
     KVILT_DECL Result<std::vector<const Place*>> find_superseded(const std::vector<const Place*>& backups,
                                                                  std::size_t count) const;
 
@@ -291,7 +293,8 @@ private:
     KVILT_DECL Result<bool> is_intact(const std::string& path, const engine::BackupFile& file,
                                       engine::CopyProgress& progress) const;
 
-    // Needed because kvilt 0.6.0 backed up damaged SSTables and recorded the hash of the damaged bytes.
+    // Verifies an SSTable's own checksums. Matching the hash in the backup is not enough, because kvilt 0.6.0 could
+    // back up a damaged SSTable and record the hash of the damaged bytes.
     KVILT_DECL Result<bool> has_valid_checksums(const std::string& path) const;
 
     // Keeps later backups from sharing a damaged file. If the rename fails, the damage is simply detected again.

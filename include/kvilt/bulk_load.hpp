@@ -250,17 +250,19 @@ public:
     }
 
 private:
-    static constexpr std::size_t group_bytes_most = 512_MiB; // leaves room for one more value within the batch limit
-    static constexpr std::size_t ordered_bytes = 1_MiB;      // small enough to stay in the CPU cache until written
+    // Small enough that a full group plus one more value still fits within the size limit of a batch.
+    static constexpr std::size_t group_bytes_most = 512_MiB;
+    // The group size for sorted input, small enough for a group to stay in the CPU cache until it is written.
+    static constexpr std::size_t ordered_bytes = 1_MiB;
 
     // A chunk of entries that is sorted and written as a unit.
     struct Group {
         Batch pairs{};
         std::size_t end = 0;               // the offset in `pairs` at which this group ends
         std::vector<Sequence> sequences{}; // one for each shard
-        bool one_value = false;            // duplicate keys are an error
-        bool in_order = false;             // sorted, and continues the run of the previous group
-        bool begun = false;                // the worker has started writing it
+        bool one_value = false;            // if true, duplicate keys are an error
+        bool in_order = false;             // the keys are sorted and follow those of the previous group
+        bool begun = false;                // the worker has started writing this group
     };
 
     // Stops the worker and removes the files of the load before the store is closed.
@@ -292,8 +294,8 @@ private:
         }
     }
 
-    // The common path for adding an entry. An exception may leave the entry or its group incomplete, so in that case
-    // interrupted_ is never cleared.
+    // The common path for adding an entry. It sets interrupted_ and clears it on success. The flag stays set after an
+    // exception, which may have left the entry or its group incomplete.
     template <class Add>
     [[gnu::always_inline]] void add_one(Add add) {
         if (error_ || interrupted_ || !backend_.is_open()) return;
@@ -316,7 +318,7 @@ private:
         if (error_ || end == 0) return;
         if (in_order_ && !continues_order(end)) {
             in_order_ = false;
-            wait_for_worker(); // it may still be appending to the sorted run
+            wait_for_worker(); // the worker may still be appending to the sorted run
             group_bytes_ = group_bytes_max_;
             if (!last && pairs_.bytes().size() < group_bytes_) return; // unsorted input uses larger groups
         }
@@ -363,7 +365,8 @@ private:
         return {};
     }
 
-    // Records that this table must be empty at commit, and checks now as well so that the load fails early.
+    // Records that the table with this row prefix must be empty when the load commits. Also checks right away, so that
+    // a load into a non-empty table fails early.
     void use_indexed(Bytes row_prefix) {
         if (error_ || std::find(absent_.begin(), absent_.end(), row_prefix) != absent_.end()) return;
         absent_.emplace_back(row_prefix);
@@ -390,14 +393,14 @@ private:
 
     // ---- the worker, which writes one group while the caller fills the next
 
-    // If the worker is idle, gives it `group` in exchange for the group that it has finished. If `group` is sorted,
-    // waits for the worker to become idle first.
+    // Hands `group` to the worker by swapping it with the group that the worker has finished. If the worker is
+    // busy, the call waits if `group` is sorted, and otherwise returns false.
     bool hand_over(Group& group) {
         if constexpr (Threads::many) {
             if (group.in_order) wait_for_worker();
             const std::unique_lock lock(handing_, std::try_to_lock);
             if (!lock || handed_.end != 0) return false;
-            if (handed_error_) keep_error(std::unexpected(*handed_error_)); // this group is then dropped
+            if (handed_error_) keep_error(std::unexpected(*handed_error_)); // after an error, `group` is discarded
             if (error_) return true;
             if (!worker_)
                 worker_ = backend_->engine_at(0).disk().environment.executor->start([this] { write_handed(); });
@@ -411,7 +414,9 @@ private:
     void write_handed() {
         const std::lock_guard lock(handing_);
         if (handed_.end == 0) return;
-        const bool again = std::exchange(handed_.begun, true); // a sorted group may have been partly appended
+        // If an earlier attempt was interrupted, part of a sorted group may already be in the run, so the group cannot
+        // be written again.
+        const bool again = std::exchange(handed_.begun, true);
         auto written = again && handed_.in_order ? interruption() : write(handed_);
         if (!written && !handed_error_) handed_error_ = std::move(written).error();
         handed_.end = 0;
@@ -426,7 +431,8 @@ private:
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) KVILT_TRY(finish(shard));
         [[maybe_unused]] const auto held = hold_back_batches();
         if constexpr (Provides<Backend, Capability::sharded, Capability::syncs>)
-            KVILT_TRY(backend_->sync()); // a shard that received no entries does not flush
+            // Sync explicitly, because a shard that received no entries is not flushed by the load.
+            KVILT_TRY(backend_->sync());
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
             Engine& engine = backend_->engine_at(shard);
             for (bool installed = runs_[shard]->empty(); !installed;) {
@@ -466,7 +472,7 @@ private:
 
     // Guards handed_ and handed_error_. The worker holds it while writing.
     [[no_unique_address]] typename Threads::Mutex handing_{};
-    Group handed_{}; // `end` is 0 once it has been written
+    Group handed_{}; // the worker's group; its `end` is reset to 0 once it has been written
     std::optional<Error> handed_error_{};
     std::unique_ptr<Worker> worker_{}; // uses the members above
     detail::Lease<Abandoner> abandoner_{};

@@ -62,7 +62,7 @@ template <class From, class To>
 template <class From, class To>
 class LiveCopy {
     using Feed = typename decltype(subscribe(std::declval<From&>()))::value_type;
-    static constexpr bool knows_more = !Provides<From, Capability::remote>; // whether the feed has has_more()
+    static constexpr bool knows_more = !Provides<From, Capability::remote>; // true if Feed provides has_more()
 
 public:
     /// Prepares to copy `from` to `to`. Nothing is copied until the first call to catch_up() or finish().
@@ -118,7 +118,8 @@ private:
         return {};
     }
 
-    // Replays only the commits made before this call, because a busy store would never run out of new ones.
+    // Replays the commits made before this call. It stops there because a busy store would never run out of new
+    // commits.
     Result<void> pass_on_known() {
         std::string end;
         if constexpr (!knows_more) {

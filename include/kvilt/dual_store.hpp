@@ -108,7 +108,7 @@ private:
         return backend_->check();
     }
 
-    detail::Lease<From> from_; // the backend refers to these two
+    detail::Lease<From> from_; // backend_ refers to from_ and to_
     detail::Lease<To> to_;
     detail::BackendOwner<Backend> backend_;
     detail::Lease<EndsHandles> ends_with_from_;

@@ -72,8 +72,9 @@ template <class S>
 }
 
 /// @cond
-// Times each transaction attempt from its start to the end of its commit. The hook is deferred until the attempt ends,
-// because inside it the hook's writes would be rejected or would block on the transaction's locks.
+// Times each transaction attempt from its start to the end of its commit. Calls to the hook are deferred until the
+// attempt ends. If the hook ran during the attempt, its writes would be rejected or would block on the transaction's
+// locks.
 template <class Local>
 struct detail::TransactionMonitor<cluster::MonitoredBackend<Local>> {
     using Backend = cluster::MonitoredBackend<Local>;

@@ -20,7 +20,8 @@ template <class S>
 [[nodiscard]] OwningResult<std::vector<std::string>> table_names(S& store) {
     static_cast<void>(collections::CanHoldCollections<S>());
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-    // Tables that kvilt 0.6.0 created on a ring, or copied from one, are not listed in the catalogue's directory.
+    // The catalogue's directory omits tables that kvilt 0.6.0 created on a ring or copied from a ring, so find those
+    // tables by scanning for their entries.
     std::vector<std::string> unlisted;
     if constexpr (S::template has<Capability::ordered_keys>) {
         auto& backend = detail::BackendAccess::backend(store);

@@ -125,7 +125,8 @@ private:
     friend struct detail::BackendAccess;
     friend class Writes<Transaction>;
 
-    // The store cannot be closed during a transaction, and transact() has already checked for a fork.
+    // There is nothing to check here: the store cannot be closed during a transaction, and transact() has already
+    // checked for a fork.
     static Result<void> check_usable() { return {}; }
     static Result<void> check_not_forked() { return {}; }
 
@@ -136,14 +137,15 @@ private:
     }
 
     Backend kept_;
-    detail::BackendOwner<Backend> backend_{kept_}; // where BackendAccess looks for it
+    detail::BackendOwner<Backend> backend_{kept_}; // BackendAccess finds the backend through this member
     std::optional<Error> error_{};
 };
 
 namespace detail {
 
-// Whether this attempt (counted from 1) blocks other writers. A blocking attempt normally succeeds. If it fails, the
-// function is waiting for another writer or conflicts with itself, so further blocking attempts back off exponentially.
+// Whether this attempt (counted from 1) blocks other writers. A blocking attempt normally succeeds. A failure means
+// that the function waits for another writer or conflicts with itself. Blocking again is then unlikely to help, so
+// blocking attempts are spaced out exponentially.
 constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions& options) noexcept {
     constexpr std::size_t optimistic_attempts = 3;
     if (attempt == options.attempts_max) return attempt > 1;
@@ -202,7 +204,8 @@ template <class S, class Function>
     static_cast<void>(detail::HasClearOutcome<Returned>());
     detail::LeaseClock::duration longest{}; // the function's longest run in an optimistic attempt
     for (std::size_t attempt = 1;; ++attempt) {
-        KVILT_TRY(detail::BackendAccess::check(store)); // on every attempt: the function may have moved the store
+        // Check the store on every attempt, because the function may have moved it during the previous one.
+        KVILT_TRY(detail::BackendAccess::check(store));
         const void* const backend = detail::identity_of(detail::BackendAccess::backend(store));
         KVILT_TRY(
             detail::RunningTransaction::check_none(backend, "transact", "use the transaction that is already running"));

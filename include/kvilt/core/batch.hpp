@@ -53,8 +53,8 @@ public:
 
     /// Returns a BatchWriter for updating a map or table as part of this batch: `batch.in(links).put("k3x", link)`.
     ///
-    /// If `target` is a store, the writer adds puts with a TTL. `target` must outlive the writer, and the batch can
-    /// then be applied only to the store that `target` belongs to.
+    /// If `target` is a store rather than a collection, the writer lets you add puts with a TTL. `target` must outlive
+    /// the writer. The batch can then be applied only to the store that `target` belongs to.
     template <class Target>
     [[nodiscard]] auto in(Target&& target) & {
         static_assert(
@@ -73,7 +73,8 @@ public:
     }
 
     /// @cond
-    // Like clear(), but keeps the store, fences and error recorded by collections.
+    // Like clear(), but keeps the state that collections have recorded in the batch: their store, their fences and any
+    // error.
     void clear_records() noexcept {
         bytes_.clear();
         count_ = 0;
@@ -136,7 +137,8 @@ public:
     // Records an error from a BatchWriter. Applying the batch fails with the first such error.
     KVILT_DECL void refuse(const Error& error);
 
-    // Called by the store that applies the batch. Collection numbers are only meaningful within one store.
+    // Checks that the entries are valid for `store`, which is about to apply the batch. This rejects writes to another
+    // store's collections, because collection numbers are meaningful only within one store.
     KVILT_DECL Result<void> check_entries(const void* store) const;
     // Like check_entries(), but also rejects collection writes that would bypass this thread's transaction on `store`.
     KVILT_DECL Result<void> check_rows(const void* store) const;
@@ -162,14 +164,15 @@ private:
         const std::size_t end = at + LogRecord::bytes_for(record);
         bytes_.resize_and_overwrite(end, [&](char* bytes, std::size_t) noexcept {
             LogRecord::write(bytes + at, record);
-            return end; // ignore the size argument, because libstdc++ 12 passes the capacity there
+            return end; // not the lambda's size argument, which libstdc++ 12 sets to the capacity
         });
         ++count_;
         grows_ |= record.cell.kind == Kind::put;
         erases_ranges_ |= record.cell.kind == Kind::range_tombstone;
     }
 
-    // 16-byte aligned, because no record fits in the small-string buffer and operator new aligns its blocks.
+    // The buffer is always 16-byte aligned: even one record is too large for the small-string optimization, so the
+    // buffer comes from operator new.
     std::string bytes_;
     std::size_t count_ = 0;
     std::size_t rejected_key_bytes_ = 0; // sizes of the last oversized entry, for the error message

@@ -43,8 +43,9 @@ KVILT_DECL Result<void> Batch::check_rows(const void* store) const {
 KVILT_DECL void Batch::add_oversized(const Record& record) {
     const Cell& cell = record.cell;
     if (cell.kind == Kind::range_tombstone && cell.value.size() <= value_bytes_max) {
-        // A range bound can be arbitrarily long. No valid key sorts between it and the successor of its first
-        // key_bytes_max bytes, so that successor is an equivalent bound.
+        // The start of a range can be longer than any valid key. Replace it with the first key that sorts after
+        // everything beginning with its first key_bytes_max bytes. No valid key lies between the old and the new start,
+        // so the range deletes the same keys.
         const auto from = prefix(record.key.substr(0, key_bytes_max)).to;
         if (from && (cell.value.empty() || *from < cell.value)) append({.key = *from, .cell = cell});
         return;

@@ -19,7 +19,7 @@ namespace kvilt {
 struct Change {
     /// The key that was written, or the first key of an erased range.
     Bytes key{};
-    /// The new value, or an empty optional for an erase or range deletion. Use `erased_up_to` to tell the two apart.
+    /// The new value, or an empty optional for an erase or range deletion. Only a range deletion sets `erased_up_to`.
     std::optional<Bytes> value{};
     /// For a range deletion, the exclusive end of the range that starts at `key`. An empty string means no upper bound.
     ///

@@ -64,8 +64,8 @@ struct Stats {
     std::uint64_t shards = 1;
     /// False if the store, or any of its shards, is read-only or closed.
     bool writable = true;
-    /// The error message from the latest attempt at background work. Empty if that attempt succeeded and no corruption
-    /// has been found.
+    /// Describes any corruption that has been found, or else the failure of the latest background work. Empty if there
+    /// is neither.
     std::string last_error{};
 
     /// Returns the disk space used by the WAL and the SSTables.

@@ -31,7 +31,7 @@ struct ExpiringWriteOptions {
     /// Returns the expiry time in microseconds since the Unix epoch, given the store's current time `now`.
     Deadline deadline(Deadline now) const noexcept {
         Deadline earliest = expires_in ? deadline_after(*expires_in, now) : no_deadline;
-        // 0 means "none" in FileDeadlines, so the earliest deadline is 1.
+        // Clamp the deadline to at least 1, because FileDeadlines uses 0 to mean "no deadline".
         if (expires_at)
             earliest = std::min(earliest, std::max<Deadline>(deadline_after(expires_at->time_since_epoch(), 0), 1));
         return earliest;

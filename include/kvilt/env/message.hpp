@@ -22,8 +22,8 @@ namespace kvilt {
 /// must not have seen before.
 enum class MessageKind : std::uint8_t {
     /// Answers the request identified by `operation`, with either a result or an `error`. In an error reply, `number`
-    /// is the replying node's fence epoch, and `context` is a time later than every tombstone that the node has
-    /// dropped.
+    /// is the replying node's fence epoch, and `context` holds a timestamp later than that of any tombstone the node
+    /// has dropped.
     reply,
     /// Reads one key. The reply carries the `cell`, if the receiver has one.
     read,
@@ -43,8 +43,8 @@ enum class MessageKind : std::uint8_t {
     /// Lists the keys under the Merkle tree leaves in `payload`; `context` selects shards as for `digests`. The reply
     /// carries the keys and the digests of their cells in `payload`.
     keys,
-    /// Merges the cells in `payload` and requests the cells of the keys in `context`, which the reply carries in
-    /// `payload`.
+    /// Merges the cells in `payload`, and requests the receiver's cells for the keys listed in `context`. The reply
+    /// carries the requested cells in `payload`.
     exchange,
     /// Lists a shard's tombstones. The reply carries their keys and digests in `payload` and their latest time in
     /// `number`.
@@ -53,13 +53,14 @@ enum class MessageKind : std::uint8_t {
     /// them in `payload`.
     confirm_tombstones,
     /// Moves the receiver to the fence epoch in `number`, after which it rejects messages from earlier epochs. The
-    /// receiver's future timestamps must exceed the times in `context`. In the reply, `number` is the number of stored
-    /// hints and `context` is a later time.
+    /// receiver also advances its clock past the timestamps in `context`. In the reply, `number` is the number of hints
+    /// that the receiver stores, and `context` is a timestamp later than any tombstone purged so far.
     fence,
-    /// Drops the tombstones in `payload`. Every replica must already have confirmed them. `number` is a fence epoch
-    /// that all nodes had entered before those confirmations.
+    /// Drops the tombstones in `payload`. Every replica must already have confirmed them through `confirm_tombstones`.
+    /// `number` is a fence epoch that all nodes had entered before the confirmations were collected.
     drop_tombstones,
-    /// Requests only the receiver's status in the group. If a term is given, the status counts only durable writes.
+    /// Requests the receiver's status in the replica group, and does nothing else. If the request specifies a term, the
+    /// status reflects only the receiver's durable writes.
     group_status,
     /// Requests a vote in a leader election. `context` is the candidate's log position.
     request_vote,
@@ -67,17 +68,21 @@ enum class MessageKind : std::uint8_t {
     begin_term,
     /// Replicates `cell` to a follower. `context` holds the preceding log position and the write's own position.
     append_write,
-    /// Fetches the data that a follower is missing. `context` is the follower's status, and `payload` is either empty
-    /// or the start of a page. The reply carries the missing data in `payload`.
+    /// Fetches from the leader the data that a follower is missing. `context` is the follower's status. To request a
+    /// specific page of the data, `payload` gives the start of that page; otherwise it is empty. The reply carries the
+    /// missing data in `payload`.
     read_catch_up,
     /// Delivers missing data to a follower. `payload` holds the data and `context` describes how to apply it.
     apply_catch_up,
-    /// Fetches the receiver's member table, which the reply carries in `payload`. In the reply, `number` is the version
-    /// of the latest shard moves for which the receiver has all the data, `hinted_for` is the receiver's own ID if it
-    /// is storing hints, and `context` has the same meaning as in a `fence` reply.
+    /// Fetches the receiver's member table. The reply uses these fields:
+    ///
+    /// - `payload` is the member table.
+    /// - `number` is the version of the latest shard moves whose data the receiver has received in full.
+    /// - `hinted_for` is the receiver's own ID if the receiver is storing hints.
+    /// - `context` has the same meaning as in a `fence` reply.
     read_members,
-    /// Installs the member table in `payload`, which takes effect with this fence epoch. `context` has the same meaning
-    /// as in a `fence` request.
+    /// Installs the member table in `payload`. The table takes effect with the fence epoch in `number`. `context` has
+    /// the same meaning as in a `fence` request.
     adopt_members,
 };
 

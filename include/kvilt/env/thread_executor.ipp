@@ -26,7 +26,8 @@ KVILT_DECL void ThreadWorker::tick_every(Duration interval) {
     {
         const std::lock_guard lock(mutex_);
         constexpr std::uint64_t century_us = std::uint64_t{100} * 365 * 24 * 3600 * 1'000'000;
-        interval_ = from_us(std::min(to_us(interval), century_us)); // the clock counts nanoseconds
+        // Cap the interval so that it cannot overflow the clock, which counts in nanoseconds.
+        interval_ = from_us(std::min(to_us(interval), century_us));
         ticks_changed_ = true;
     }
     changed_.notify_one();
@@ -35,7 +36,7 @@ KVILT_DECL void ThreadWorker::tick_every(Duration interval) {
 KVILT_DECL std::thread ThreadWorker::start() {
     sigset_t all;
     sigset_t before;
-    sigfillset(&all); // a macro on macOS
+    sigfillset(&all); // no leading ::, because this is a macro on macOS
     ::pthread_sigmask(SIG_SETMASK, &all, &before);
     struct Restore {
         sigset_t* mask;

@@ -171,7 +171,8 @@ public:
         {
             slot_.reads.store(slot_.reads.load(std::memory_order_relaxed) + reads, std::memory_order_relaxed);
         }
-        /// Returns true if this thread has counted at least `reads` lookups since the call last returned true.
+        /// Returns true once for every `reads` lookups that this thread counts, measured from the last time that it
+        /// returned true.
         bool once_every(std::uint64_t reads) const noexcept
             requires(Threads::many)
         {
@@ -235,8 +236,8 @@ public:
 
     /// Returns the current epoch.
     ///
-    /// If a pinned reader sees the same epoch as it did under its previous pin, nothing has been retired in between,
-    /// and the pointers that it loaded then are still valid.
+    /// A pinned reader can compare the result with the epoch that it saw under its previous pin. If the two are equal,
+    /// nothing has been retired in between, so the pointers loaded under the previous pin are still valid.
     ReclaimEpoch now() const noexcept { return epoch_.load(std::memory_order_seq_cst); }
 
     /// Returns whether the calling thread holds a short pin.
@@ -251,8 +252,8 @@ public:
 
     /// Loads `root` and takes a long pin that protects everything reachable from it.
     ///
-    /// The writer must obtain the birth epoch of a new root by calling now() after its last retire() and before it
-    /// stores the pointer in `root`.
+    /// When the writer publishes a new root, it must take the root's birth epoch from now(). That call must come after
+    /// the writer's last retire(), and before the new pointer is stored in `root`.
     template <class Pointer>
     std::pair<LongPin, Pointer> pin_long(const typename Threads::template Atomic<Pointer>& root) {
         for (;;) {
@@ -273,8 +274,9 @@ public:
 
     /// Schedules `free(context, object)` to be called once no reader can see `object`.
     ///
-    /// The object must already be unreachable for new readers. `birth_epoch` is the epoch in which it was published; 0
-    /// is always safe, but lets older long pins delay the object's release. May throw `std::bad_alloc`; see reserve().
+    /// The object must already be unreachable for new readers. `birth_epoch` is the epoch in which the object was
+    /// published. Passing 0 is always safe, but then even long pins that predate the object delay its release. May
+    /// throw `std::bad_alloc`; see reserve().
     void retire(ReclaimEpoch birth_epoch, void* context, void* object, void (*free)(void* context, void* object)) {
         const std::lock_guard lock(mutex_);
         const ReclaimEpoch retire_epoch = epoch_.fetch_add(1, std::memory_order_seq_cst);
@@ -317,8 +319,8 @@ public:
         for (Retired& item : ready) item.free(item.context, item.object);
     }
 
-    /// Returns whether no pin is held. In that case, the caller may free an unreachable object immediately instead of
-    /// retiring it, and must then call advance_epoch().
+    /// Returns true if no pin is held. The caller may then free an unreachable object immediately instead of retiring
+    /// it, provided that it calls advance_epoch() afterwards.
     bool idle() const noexcept
         requires(!Threads::many)
     {

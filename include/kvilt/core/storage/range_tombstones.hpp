@@ -48,9 +48,9 @@ public:
     KVILT_DECL explicit RangeTombstones(std::vector<RangeTombstone> elements);
     /// Builds a copy of `older` with `newest` added.
     ///
-    /// `first_reader` must be a lower bound on the sequence numbers of all current and future readers. Of the
-    /// tombstones at or below that number, each fragment then needs to keep only the newest, which limits the number of
-    /// fragments when many ranges are nested.
+    /// `first_reader` must be a lower bound on the sequence numbers of all current and future readers. Every reader
+    /// sees the tombstones at or below that number, so each fragment needs to keep only the newest of them. This limits
+    /// the number of fragments when many ranges are nested.
     KVILT_DECL RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader);
 
     /// Returns the tombstones in ascending order of sequence number.
@@ -68,8 +68,8 @@ public:
     }
 
 private:
-    // A fragment: the keys from `from` up to the next piece, with the ascending sequence numbers of the ranges that
-    // cover them.
+    // One fragment of the key space, which extends from `from` to the start of the next Piece. `sequences` lists the
+    // tombstones that cover the fragment, by ascending sequence number.
     struct Piece {
         std::string from{};
         std::vector<Sequence> sequences{};
@@ -86,7 +86,7 @@ private:
 
     KVILT_DECL void simplify(Sequence first_reader);
 
-    // Keeps only the highest of the sequence numbers that are at or below `first_reader`.
+    // Removes the sequence numbers that are at or below `first_reader`, except for the highest of them.
     KVILT_DECL static void drop_first(std::vector<Sequence>& sequences, Sequence first_reader) noexcept;
 
     std::vector<RangeTombstone> elements_{};

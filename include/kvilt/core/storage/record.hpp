@@ -116,8 +116,9 @@ public:
     /// Marks a record that will never be committed by giving it the largest sequence number, so that readers skip to
     /// the next older version.
     ///
-    /// Readers load a record's sequence number non-atomically, because an atomic load makes `view()` 6% slower. They do
-    /// so only after loading the last published sequence number.
+    /// Readers load a record's sequence number non-atomically, because an atomic load makes `view()` 6% slower. This is
+    /// safe because a reader first loads the last published sequence number. If the reader races with this call, the
+    /// record's old and new numbers are both above the published one, so it skips the record either way.
     void roll_back() noexcept { __atomic_store_n(&tag_, tag_ | ~std::uint64_t{0xff}, __ATOMIC_RELAXED); }
 
     /// Returns the next older version of the key, or null. Safe to call from any thread.
@@ -155,7 +156,7 @@ public:
     }
 
 private:
-    // Returns the end of the copy.
+    // Copies `bytes` to `to`, and returns the address just past the copied bytes.
     [[gnu::always_inline]] static char* copy(Bytes bytes, char* to) noexcept {
         if (!bytes.empty()) std::memcpy(to, bytes.data(), bytes.size());
         return to + bytes.size();

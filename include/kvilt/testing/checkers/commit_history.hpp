@@ -29,9 +29,10 @@ KVILT_DECL void apply(Content& content, const LogRecord& record);
 // Describes the first difference between the two maps, or returns an empty string if they are equal.
 KVILT_DECL std::string difference(const Content& wanted, const Content& found);
 
-// States are stored as fingerprints, so a value must never be written twice. A cross-shard batch counts as one commit
-// in each shard that it touches. In each of those shards, the batch must write a key that is never deleted afterwards;
-// otherwise the loss of that shard's part could go undetected.
+// The history stores only a fingerprint of each state, so the workload must never write the same value twice.
+//
+// A cross-shard batch counts as one commit in each shard that it touches. In each of those shards, the batch must write
+// a key that is never deleted afterwards. Otherwise, the loss of that shard's part of the batch could go undetected.
 class CommitHistory {
 public:
     using ShardOf = std::function<std::size_t(Bytes)>;
@@ -45,7 +46,8 @@ public:
     // Records the start of a commit. From now on, the commit may survive a crash.
     KVILT_DECL void begin(const Batch& batch);
 
-    // Records that the last commit returned. It must now survive a process crash, if the log policy guarantees that.
+    // Records that the last commit was acknowledged. From now on, the commit must survive a process crash if the log
+    // policy guarantees this for acknowledged writes.
     void acknowledge() { acknowledged_ = begun(); }
 
     // Returns the batch of the last commit.
@@ -100,7 +102,7 @@ private:
     CommitCounts durable_;
     Content content_{};
     std::vector<Commit> commits_{};
-    // Previous values of the keys of the last commit.
+    // The values that the last commit overwrote or erased, which undo_last() restores.
     std::vector<std::pair<std::string, std::optional<std::string>>> undo_{};
 };
 

@@ -10,8 +10,9 @@ namespace kvilt::sim {
 /// Returns a copy of the history in which every TTL expiry is modeled as an erase, so that the register checkers can
 /// verify it.
 ///
-/// An erase is added for each write with a TTL. It may take effect at any time, until a read proves that it has
-/// happened, either by finding the value's tombstone or by finding nothing after the write was acknowledged.
+/// An erase is added for each write with a TTL. The erase may take effect at any time up to the first read that proves
+/// the value has expired. A read proves this if it finds the value's tombstone, or if it finds nothing even though the
+/// write had been acknowledged.
 ///
 /// This assumes that a tombstone's version is its value's version plus one, and that reads see acknowledged writes.
 inline Operations with_expiries(const Operations& operations) {
@@ -24,7 +25,8 @@ inline Operations with_expiries(const Operations& operations) {
         Operation erase{.client = write.client, .kind = Operation::Kind::erase, .start_us = write.start_us};
         erase.outcome = Operation::Outcome::unknown;
         std::uint64_t version = write.version;
-        for (const Operation& read : operations) // an unacknowledged write has no version
+        // An unacknowledged write has no version of its own, so take the version from a read of its value.
+        for (const Operation& read : operations)
             if (is_read(read) && read.value == write.value) version = read.version;
         if (version != 0) erase.version = version + 1;
         for (const Operation& read : operations) {

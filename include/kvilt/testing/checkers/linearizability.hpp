@@ -92,9 +92,10 @@ private:
         std::sort(by_end.begin(), by_end.end(), [&](std::size_t a, std::size_t b) {
             return std::pair(operations[a].end_us, a) < std::pair(operations[b].end_us, b);
         });
-        // Every prefix of a linearizable history is linearizable, so binary search finds the first bad response. A
-        // search that gives up is treated as a violation. This may blame an earlier response than the real culprit, but
-        // the history as a whole is known to be invalid.
+        // Every prefix of a linearizable history is linearizable, so binary search finds the first bad response. If the
+        // check of a prefix runs out of budget, the prefix is treated as invalid. The report may then blame a response
+        // that is earlier than the real culprit, but the verdict stands, because the full history is known to be
+        // invalid.
         std::size_t good = 0;
         std::size_t bad = by_end.size();
         while (bad - good > 1) {

@@ -55,10 +55,11 @@ private:
     // A state on the current path. Candidates starting at `next` have not been tried yet.
     struct Frame {
         State state;
-        std::size_t number;       // number of the state in required_
-        std::size_t placed;       // number of placed operations before the step that led here
-        std::size_t next;         // candidate
-        std::uint64_t horizon_us; // operations that start after this time must follow an unplaced one
+        std::size_t number; // number of the state in required_
+        std::size_t placed; // number of placed operations before the step that led here
+        std::size_t next;   // candidate
+        // An operation that starts after this time cannot be placed yet, because an unplaced operation must precede it.
+        std::uint64_t horizon_us;
     };
 
     // Copies the operations into a compact array: the answered ones by start time, followed by the unanswered ones.
@@ -130,9 +131,9 @@ private:
         return steps_.size();
     }
 
-    // Places every read-only operation whose response is valid in this state. An operation may come next if no unplaced
-    // operation ended before it started, so a single pass in order of start time finds them all, along with the first
-    // unplaced operation and the horizon.
+    // Places every read-only operation whose response is valid in this state. An operation can be placed next only if
+    // no unplaced operation ended before it started, so one pass in order of start time is enough. The same pass
+    // updates low_ (the first unplaced operation) and horizon_us_ (the earliest end of an unplaced operation).
     void observe(const State& state) {
         while (low_ < answered_ && is_done(low_)) ++low_;
         horizon_us_ = never_us;
@@ -162,8 +163,8 @@ private:
         }
     }
 
-    // Returns false if this state was already visited with the same set of placed operations. Both are compared in
-    // full, because a hash collision could cause a false violation.
+    // Returns false if this state was already visited with the same set of placed operations. The state and the set are
+    // compared in full rather than by hash, because a collision could make the checker report a false violation.
     bool remember(const State& state) {
         if (2 * states_.size() >= slots_.size()) rehash();
         const std::uint64_t fingerprint = fingerprint_of(state, done_.data());

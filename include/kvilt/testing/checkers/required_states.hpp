@@ -14,8 +14,8 @@
 /// @cond
 namespace kvilt::sim {
 
-// Detects dead ends in the linearizability search. The model must provide needs() and leaves(), or no dead end is ever
-// reported. States are identified by number.
+// Detects dead ends in the linearizability search. Detection works only if the model provides needs() and leaves().
+// Each distinct state is identified by a number.
 template <SequentialModel Model>
 class RequiredStates {
 public:
@@ -62,12 +62,14 @@ public:
         if (!steps_.empty()) change(steps_[step], 1);
     }
 
-    // Whether a remaining operation needs the state `left`, and none can produce it again.
+    // Whether moving from state `left` to state `now` is a dead end. It is if an unplaced operation still needs `left`,
+    // but no unplaced operation can produce that state again.
     bool is_dead_end(std::size_t left, std::size_t now) const noexcept {
         return left != now && left != none && counts_[left].needs != 0 && counts_[left].sources == 0;
     }
 
-    // Whether some operation needs a state that is not the initial one and that no operation produces.
+    // Whether the search is hopeless from the start, because an operation needs a state that can never occur. A state
+    // can occur only if it is the initial state or some operation produces it.
     bool has_dead_end(const State& initial) const {
         const std::size_t now = number_of(initial);
         for (std::size_t number = 0; number < counts_.size(); ++number)

@@ -18,9 +18,9 @@ struct SessionGuarantees {
 
 /// Checks the session guarantees of Terry et al. (1994) for each client in the history of one key.
 ///
-/// A session consists of one client's operations, in order of start time. "Older" is defined as in check_regular(). A
-/// read that finds nothing does not constrain later reads if more than one erase could explain it. Each value must be
-/// written only once. The cost is quadratic in the length of a session.
+/// A session consists of one client's operations, in order of start time. "Older" is defined as in check_regular(). If
+/// a read finds nothing and could have seen any of several erases, it places no constraint on later reads. Each value
+/// must be written only once. The cost is quadratic in the length of a session.
 ///
 /// @return A description of the violation, or an empty string.
 inline std::string check_sessions(const Operations& operations, const SessionGuarantees& guarantees = {}) {

@@ -22,7 +22,8 @@ public:
     const Operation* operation() const noexcept { return operation_; }
     std::uint64_t version() const noexcept { return version_; }
 
-    // Compares versions if both are known. Otherwise this event is newer if the other ended before it started.
+    // If both events have versions, the higher version is newer. Otherwise, this event is newer if `other` ended before
+    // this event started.
     KVILT_DECL bool newer_than(const WriteEvent& other) const noexcept;
 
     std::string text() const { return operation_ == nullptr ? "the initial state" : text_of(*operation_); }
@@ -44,16 +45,17 @@ public:
     // Whether this is a successful read. Values observed by a compare-and-set are not checked.
     KVILT_DECL static bool is_read(const Operation& operation) noexcept;
 
-    // Returns the writes that a read may have seen, all of which started before the read ended. A read of a value has
-    // one candidate. For a read of an absent key, the candidates are the erases with the same version or, if the read
-    // has no version, all erases and the initial state.
+    // Returns the writes that a read may have seen. All of them started before the read ended. If the read returned a
+    // value, the only candidate is the write of that value. If the read found nothing, the candidates are the erases
+    // that have the read's version. If such a read has no version, they are all erases plus the initial state.
     KVILT_DECL std::vector<WriteEvent> visible_to(const Operation& read) const;
 
     // Returns the event for an operation that modifies the key.
     KVILT_DECL WriteEvent written_by(const Operation& operation) const;
 
-    // Checks a read against the events in `known` for which `is_known` returns true: none of them may be newer than the
-    // write that the read returned. Returns the violation, or an empty string.
+    // Checks that a read did not miss a write that it should have seen, meaning an event in `known` for which
+    // `is_known` returns true. No such event may be newer than the write that the read returned. Returns the violation,
+    // or an empty string.
     template <class Known>
     std::string contradiction(const Operation& read, const std::vector<WriteEvent>& known, Known&& is_known) const {
         const std::vector<WriteEvent> candidates = visible_to(read);
@@ -71,7 +73,8 @@ public:
     // Writes with a value, ordered by value.
     const std::map<ValueId, WriteEvent>& writes() const noexcept { return writes_; }
 
-    // Both lists are in operation order. all() omits only the events that are known to have failed.
+    // all() and acknowledged() list events in the order of their operations. all() omits only the events that are known
+    // to have failed.
     const std::vector<WriteEvent>& all() const noexcept { return all_; }
     const std::vector<WriteEvent>& acknowledged() const noexcept { return acknowledged_; }
 

@@ -64,7 +64,7 @@ KVILT_DECL std::vector<WriteEvent> WriteHistory::visible_to(const Operation& rea
 }
 
 KVILT_DECL WriteEvent WriteHistory::written_by(const Operation& operation) const {
-    const auto write = writes_.find(operation.leaves()); // never finds an erase
+    const auto write = writes_.find(operation.leaves()); // writes_ holds no erases, so an erase is never found
     return write == writes_.end() ? WriteEvent(operation, operation.version) : write->second;
 }
 

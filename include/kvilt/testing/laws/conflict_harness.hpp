@@ -68,8 +68,8 @@ public:
         return wrong.empty() ? wrong : wrong + " (seed " + std::to_string(options_.seed) + ")";
     }
 
-    // The distinct cells that occurred. They deliberately include cells with equal stamps but different values, which
-    // should never exist.
+    // A sample of the distinct cells that occurred. It deliberately includes pairs of cells with equal stamps but
+    // different values, even though a correct store never produces such a pair.
     const std::vector<OwnedCell>& samples() const noexcept { return samples_; }
     std::size_t writes() const noexcept { return values_.size(); }
     std::size_t refused() const noexcept { return refused_; }

@@ -81,7 +81,7 @@ std::string check_log(const Environment& environment, const std::string& directo
             const std::uint64_t most = harness.model.committed;
             if (std::string violation = harness.recover(std::max(least, harness.model.first), most); !violation.empty())
                 return violation;
-            highest = harness.log().next_number() - 1; // a number that never reached a file counts as unused
+            highest = harness.log().next_number() - 1; // recovery may reuse a segment number that no file ever had
             if (sealed && harness.scan.bytes_cut > 0) return harness.says("recovery truncated a sealed log");
             if (auto checked = harness.log().verify(); !checked)
                 return harness.says("verify fails: " + checked.error().message());

@@ -43,8 +43,8 @@ private:
         return {.environment = world.environment(), .directory = directory, .identity = identity};
     }
 
-    // Installs a hook that simulates crashes at randomly chosen file system calls in `world`. It tries every kind of
-    // crash at depth 0, but only one kind during recovery.
+    // Installs a hook that simulates crashes at randomly chosen file system calls in `world`. During the workload
+    // (`depth` is 0), the hook tries every kind of crash at each chosen call. During recovery, it tries only one kind.
     void watch(MemoryWorld& world, const Harness& harness, unsigned depth) {
         world.on_call([&, depth](const Call& call) {
             const std::uint64_t draw = mix(seed_, ++draws_);

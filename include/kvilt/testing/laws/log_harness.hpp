@@ -61,7 +61,7 @@ struct LogModel {
         SegmentNumber number;
         std::uint64_t first; // its first frame
     };
-    LogState state{};               // the log's state in the manifest, where changes are durable immediately
+    LogState state{};               // stands in for the manifest; changes to it are durable immediately
     std::deque<Segment> segments{}; // segments with frames, in commit order
     std::uint64_t first = 0;        // all earlier frames were freed
     std::uint64_t committed = 0;    // frames whose commit succeeded
@@ -132,7 +132,7 @@ public:
         return true;
     }
 
-    // Only for logs that can preallocate.
+    // Does nothing unless the log supports preallocation.
     void prepare_ahead(bool may_grow = true) {
         if constexpr (requires { log_->prepare_ahead(may_grow); }) log_->prepare_ahead(may_grow);
     }
@@ -169,7 +169,8 @@ public:
             if (std::string violation = check_segment(number, index, end); !violation.empty()) return violation;
         }
         std::vector<SegmentNumber> found = log_->segments();
-        std::erase_if(found, [this](SegmentNumber number) { // a segment may contain only a seal
+        // Ignore segments without records, such as one that contains only a seal frame.
+        std::erase_if(found, [this](SegmentNumber number) {
             bool empty = true;
             log_->for_each(number, [&empty](LogRecord&) { empty = false; });
             return empty;

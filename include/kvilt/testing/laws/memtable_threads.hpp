@@ -10,8 +10,8 @@ namespace kvilt::laws {
 
 namespace detail {
 
-// A sixteenth of the keys are permanent, though they are overwritten and moved. The others are inserted and erased in
-// waves, so that the index grows and shrinks while it is read.
+// One key in sixteen is permanent: its record may be overwritten or moved, but the key is never erased. The other keys
+// are inserted and erased in waves, so that the index grows and shrinks while it is being read.
 template <MemTablePolicy M>
 class MemTableReaders {
     using Pin = typename Epochs<threads::Many>::Pin;

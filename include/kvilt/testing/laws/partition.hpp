@@ -78,7 +78,7 @@ private:
         if (Map::ordered && shard + 1 < map_.shards() && map_.owner(shard + 1) < owner)
             return "an earlier shard is owned by a later node";
 
-        std::vector<NodeId> order{NodeId{7}, no_node}; // left over from an earlier call
+        std::vector<NodeId> order{NodeId{7}, no_node}; // stale contents, which the call must replace
         map_.preference_list(shard, order);
         std::vector<NodeId> other;
         twin_.preference_list(shard, other);

@@ -51,7 +51,7 @@ private:
     std::size_t version_ = 0; // index of the version, from the newest
 };
 
-// A string result describes a violation, and is empty on success.
+// Functions that return a string return a description of the violation, or an empty string on success.
 template <TablePolicy T, ThreadsTag Threads>
 class TableHarness {
     using Tables = typename T::template Tables<Threads>;
@@ -69,7 +69,7 @@ public:
         auto opened = Tables::open(context_, options_, manifest_);
         if (!opened) return opened.error().message();
         tables_ = std::move(*opened);
-        tables_->remove_leftovers(); // we treat manifest_ as durable
+        tables_->remove_leftovers(); // safe because the test treats manifest_ as durable
         return {};
     }
 

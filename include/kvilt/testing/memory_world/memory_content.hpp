@@ -49,8 +49,8 @@ public:
     // Called after every write, even one that changed nothing, so that the next sync writes these pages again.
     KVILT_DECL void mark_dirty(std::uint64_t offset, std::size_t count);
 
-    // Returns the file as it would be after a power loss. `ask` decides whether each unsynced change reached the disk;
-    // it receives a sector number, or no number for the file length.
+    // Returns the file as it would be after a power loss. `ask` decides whether each unsynced change reached the disk.
+    // Its argument is a sector number, or an empty optional if the change is to the file length.
     template <class Ask>
     std::shared_ptr<Content> after_crash(Ask ask) const {
         auto left = std::make_shared<Content>(bytes_max_);

@@ -68,8 +68,8 @@ private:
     KVILT_DECL Result<NodePtr> find_directory(const char* operation, const std::string& path) const;
 
     std::shared_ptr<Disk> disk_;
-    NodePtr base_{}; // the directory that open_directory() holds open, and its path at that time
-    std::string base_path_{};
+    NodePtr base_{};          // the directory that open_directory() holds open
+    std::string base_path_{}; // the path that base_ had when it was opened
 };
 
 } // namespace kvilt::memory

@@ -18,8 +18,8 @@ struct AddressSpace {
     std::size_t bytes = 0;
 };
 
-// Recycles the address space of small files after zeroing it. A simulation opens hundreds of thousands of files, and
-// mapping fresh memory for each of them took half of its run time. Thread-safe.
+// Zeroes and reuses the address space of small files. A simulation opens hundreds of thousands of files, and without
+// this pool, half of its run time was spent mapping fresh memory for them. Thread-safe.
 class AddressSpacePool {
 public:
     static constexpr std::size_t count_max = 64;
@@ -90,8 +90,8 @@ public:
 
     char* data() const noexcept { return space_.data; }
 
-    // Must be called before writing to bytes below `end`. Rounds up to a page because a mapping's last page is writable
-    // past the end of the file.
+    // Marks the bytes below `end` as used, which must be done before writing to them. `end` is rounded up to a whole
+    // page, because the last page of a mapping is writable even past the end of the file.
     void extend_used(std::size_t end) noexcept { used_bytes_ = std::max(used_bytes_, pages_for(end) * page_bytes); }
 
 private:

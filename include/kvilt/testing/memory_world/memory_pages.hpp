@@ -55,7 +55,7 @@ __attribute__((no_sanitize("thread"), noinline)) inline bool device_equal(const 
     return true;
 }
 #else
-// An empty range may have a null address.
+// The pointers may be null if `count` is 0, which memcpy() and memcmp() do not allow.
 inline void device_copy(char* to, const char* from, std::size_t count) noexcept {
     if (count != 0) std::memcpy(to, from, count);
 }

@@ -16,7 +16,8 @@ struct Node;
 using NodePtr = std::shared_ptr<Node>;
 using Names = std::map<std::string, NodePtr>;
 
-// An atomic change to a directory: a power loss keeps either all of its entries or none. A null node removes the name.
+// An atomic change to a directory, so a power loss keeps either all of `sets` or none of it. Each element maps a name
+// to a node, or removes the name if the node is null.
 struct NameChange {
     std::uint64_t number = 0; // numbered across all directories
     std::string what{};
@@ -73,9 +74,9 @@ public:
 
     KVILT_DECL static void sync(Node& directory);
 
-    // Returns the tree as it would be after a power loss. Consults `choice` about each directory change in order, and
-    // then about the length and sectors of every file, even files that lost their names. This makes the order of the
-    // questions independent of the answers.
+    // Returns the tree as it would be after a power loss. Asks `choice` about each directory change in order, and then
+    // about the length and sectors of every file. Even files that end up without a name are included, so that the
+    // sequence of questions does not depend on earlier answers.
     KVILT_DECL Tree after_crash(const CrashChoice& choice) const;
 
     // Writes back file lengths and sectors, but not directory entries.

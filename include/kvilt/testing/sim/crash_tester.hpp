@@ -35,8 +35,8 @@ public:
     /// Configures a CrashTester.
     struct Options {
         std::uint64_t seed = 1; ///< Seeds the sampling of crash points and the choice of surviving changes.
-        /// Tests a random sample of one in this many crash points. Must be at least 1; higher values trade coverage for
-        /// speed.
+        /// If set to n, about one in n crash points is chosen at random and tested. Must be at least 1; higher values
+        /// trade coverage for speed.
         std::uint64_t every = 1;
         std::uint64_t only = 0; ///< If non-zero, tests only this crash point, to reproduce a failure.
     };
@@ -91,7 +91,7 @@ private:
             check(description + ", " + name, mix(draw, way), true, [&world, &choice] { return world.crash(choice); });
         };
         lose_power(1, CrashChoice::nothing_unsynced(), "no unsynced change kept");
-        if (unsynced.empty()) return; // all other crash states would be the same
+        if (unsynced.empty()) return; // with nothing unsynced, every power loss has the same result
         lose_power(2, CrashChoice::everything(), "all unsynced changes kept");
         lose_power(3, CrashChoice::seeded(draw, 50), "half of the unsynced changes kept");
         lose_power(4, CrashChoice::seeded(draw, 95), "most unsynced changes kept");

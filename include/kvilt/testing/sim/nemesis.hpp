@@ -53,7 +53,7 @@ struct Fault {
     KVILT_DECL bool takes_node_down() const noexcept;
     /// Returns whether this is a membership change.
     bool changes_members() const noexcept { return kind >= Kind::join; }
-    /// Returns whether `amount` is the number of a client key.
+    /// Returns whether this kind of fault uses `amount` as the index of a client key.
     bool names_key() const noexcept { return kind >= Kind::split_shard; }
     /// Returns whether the fault is undone at `end_us`. Clock jumps and membership changes are permanent.
     bool lasts() const noexcept { return kind != Kind::clock_jump && !changes_members(); }

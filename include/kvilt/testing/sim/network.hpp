@@ -13,8 +13,8 @@
 /// @cond
 namespace kvilt::sim {
 
-// A message is a function that runs at the receiver. The queue, the model and this object must outlive the events that
-// it schedules. Not thread-safe.
+// A simulated network in which a message is a function that runs at the receiver. The network schedules events on the
+// queue. The network, the queue and the model must all outlive those events. Not thread-safe.
 class Network {
 public:
     using Message = std::function<void()>;
@@ -23,9 +23,9 @@ public:
     Network(const Network&) = delete; // not movable: events refer to it
     Network& operator=(const Network&) = delete;
 
-    // Runs `arrive` at `to` each time the message arrives, which may be zero, one or two times. The message is lost if,
-    // on arrival, the link is cut or the receiver is down. A paused receiver gets it on resuming. A node that is down
-    // sends nothing.
+    // Sends a message by running `arrive` at `to` on each arrival. A message can arrive once, twice or not at all. It
+    // is lost if the link is cut or the receiver is down when it arrives. If the receiver is paused, the message is
+    // held until the receiver resumes. A node that is down sends nothing.
     void send(NodeId from, NodeId to, Message arrive) {
         if (nodes_[from.number].down) return;
         for (const std::uint64_t delay_us : model_.send(from, to))

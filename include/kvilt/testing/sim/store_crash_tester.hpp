@@ -28,8 +28,8 @@ public:
         std::uint64_t actions = 200;     ///< The length of the workload, in writes, syncs, flushes and other actions.
         std::size_t value_bytes_max = 3000; ///< The maximum size of a value in bytes. Most values are much smaller.
         std::uint64_t only_point = 0;       ///< If non-zero, tests only this crash point, to reproduce a failure.
-        /// Tests a random sample of one in this many crash points. Must be at least 1; higher values trade coverage for
-        /// speed.
+        /// If set to n, about one in n crash points is chosen at random and tested. Must be at least 1; higher values
+        /// trade coverage for speed.
         std::uint64_t points_every = 1;
     };
 
@@ -103,9 +103,11 @@ private:
         return violation;
     }
 
-    // Injects a second crash during recovery. `commits` is the result of an uninterrupted recovery. If the first crash
-    // was a power loss, the next recovery must find the same commits. A process crash is the harder case, because it
-    // leaves behind unsynced data that recovery cannot tell apart from durable data.
+    // Injects a second crash during recovery. `commits` holds the commit counts that an uninterrupted recovery found.
+    // If the first crash was a power loss, the next recovery must find the same counts.
+    //
+    // If the first crash was a process crash, more crash points are tested. That case is harder, because it leaves
+    // behind unsynced data that recovery cannot tell apart from durable data.
     std::string crash_in_recovery(const CrashState& outer, const Bounds& bounds, const CommitCounts& commits,
                                   unsigned depth) {
         const Bounds same{outer.power_lost ? commits : bounds.power, commits, commits};
@@ -113,7 +115,7 @@ private:
         CrashTester tester({.seed = outer.draw, .every = outer.power_lost ? 40u : 10u},
                            [&](const CrashState& crash_state) { return check(crash_state, same, depth); });
         tester.watch(*world);
-        static_cast<void>(harness_.reopen(*world)); // known to succeed, since it did before
+        static_cast<void>(harness_.reopen(*world)); // cannot fail: the uninterrupted recovery succeeded
         CrashTester::unwatch(*world);
         crash_states_in_recovery_ += tester.crash_states();
         return tester.violation().empty() ? "" : tester.violation() + ", during recovery";

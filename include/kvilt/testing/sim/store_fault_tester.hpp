@@ -24,7 +24,8 @@ public:
         typename Store::Options store{}; ///< The options to open the store with.
         std::uint64_t seed = 1;          ///< Seeds the workload and the sampling of calls.
         std::uint64_t actions = 60;      ///< The length of the workload. Run time grows quadratically with it.
-        /// Fails a random sample of one in this many calls. Must be at least 1; higher values trade coverage for speed.
+        /// If set to n, about one in n calls is chosen at random to fail. Must be at least 1; higher values trade
+        /// coverage for speed.
         std::uint64_t calls_every = 1;
         std::size_t value_bytes_max = 3000; ///< The maximum size of a value in bytes. Most values are much smaller.
     };
@@ -136,7 +137,7 @@ private:
         const auto done = harness.attempt(action);
         const bool writable = harness.store().stats().writable;
         if (done && writable) return {};
-        if (fault.kind == CallKind::read) clear_fault(); // to allow the reads below
+        if (fault.kind == CallKind::read) clear_fault(); // the checks below need to read the store
         if (std::string violation = check_crash_states(harness, world); !violation.empty()) return violation;
         if (!writable) return resume(harness, world, action, fault, clear_fault);
         if (action.kind == Action::Kind::sync) return "a sync fails, but the store stays writable";
@@ -195,7 +196,8 @@ private:
         clear_fault();
         if (auto resumed = store.resume(); !resumed) return "resume fails: " + resumed.error().message();
         if (std::string violation = harness.check_content(); !violation.empty()) return violation;
-        // A store without a WAL can only flush, not sync. Shards that did not fail have nothing to resume.
+        // resume() does nothing in the shards that did not fail, so sync them explicitly. A store without a WAL skips
+        // this step, because it can only flush, not sync.
         if constexpr (Harness::has_log) {
             if (std::string violation = write_to_each_shard(harness, action.batch); !violation.empty())
                 return violation;
@@ -205,8 +207,8 @@ private:
         return harness.check_durable(world, harness.history().content(), "the data in a resumed store");
     }
 
-    // Writes to every shard, avoiding the keys of the failed batch. If a shard's log still held its part of that batch,
-    // recovery could now mistake the batch for complete.
+    // Writes to every shard, avoiding the keys of the failed batch. This exposes a shard whose log still holds its part
+    // of that batch, because the new writes could make recovery mistake the batch for a complete one.
     std::string write_to_each_shard(Harness& harness, const Batch& failed) const {
         std::set<std::string, std::less<>> spared;
         failed.for_each([&](const LogRecord& record) { spared.emplace(record.key()); });
@@ -225,7 +227,8 @@ private:
             const auto put = harness.attempt({.kind = Action::Kind::write, .batch = harness.workload().put(key)});
             if (put) continue;
             harness.history().undo_last();
-            if (fault.for_ever && put.error() != Errc::read_only) continue; // the first failure of another shard
+            // A permanent fault can also hit a shard that was still writable, whose first error is not Errc::read_only.
+            if (fault.for_ever && put.error() != Errc::read_only) continue;
             const std::string message = put.error().message();
             const bool tells = put.error() == Errc::read_only && put.error().os_code == fault.os_code &&
                                message.find("resume()") != std::string::npos;

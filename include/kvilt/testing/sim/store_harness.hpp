@@ -14,7 +14,7 @@
 /// @cond
 namespace kvilt::sim {
 
-// A string result describes a violation, and is empty on success.
+// Functions that return a string return a description of the violation, or an empty string on success.
 template <class Store>
 class StoreHarness {
     using Backend = collections::BackendOf<Store>;
@@ -134,7 +134,7 @@ public:
         return {};
     }
 
-    // Runs any action except `reopen`. A write that fails counts as begun.
+    // Runs any action except `reopen`. If a write fails, it stays in the history as begun but not acknowledged.
     Result<void> attempt(const Action& action) {
         switch (action.kind) {
         case Action::Kind::write:
@@ -236,7 +236,8 @@ public:
         return other.empty() ? "" : "the checkpoint has the wrong contents: " + other;
     }
 
-    // Single records use put() or erase(). Half of the batches use a transaction that first reads their keys.
+    // Commits a single record with put() or erase(). Half of the larger batches are committed by a transaction that
+    // first reads their keys, and the rest by apply().
     static Result<void> commit(Store& store, const Batch& batch, bool synced) {
         if constexpr (erases_ranges)
             if (batch.erases_ranges()) return erase_range(store, batch, synced);
@@ -272,7 +273,8 @@ private:
         return {};
     }
 
-    // store.erase_range() deletes small ranges key by key, whereas a batch always writes a range tombstone.
+    // Deletes a range through either store.erase_range() or a batch. Both need testing, because store.erase_range()
+    // deletes small ranges key by key, whereas a batch always writes a range tombstone.
     static Result<void> erase_range(Store& store, const Batch& batch, bool synced) {
         Range range;
         batch.for_each([&](const LogRecord& record) {

@@ -24,7 +24,7 @@ struct SwimNodesOptions {
 };
 
 // A crashed node remembers only the list of its peers, and rejoins through them when it restarts. The network must
-// outlive this object, which in turn must outlive the events that it schedules. Not thread-safe.
+// outlive this object, and this object must outlive its scheduled events. Not thread-safe.
 class SwimNodes {
 public:
     struct Sent {
@@ -128,7 +128,8 @@ private:
                 node);
     }
 
-    // Leaves an earlier timer in place, since calling tick() when nothing is due is harmless.
+    // Schedules the node's next tick. If its timer is already set for an earlier time, that timer is kept, because
+    // calling tick() when nothing is due is harmless.
     void wake_at(std::uint64_t time_us, NodeId self, Node& node) {
         if (node.timer.number != 0 && node.timer.time_us <= time_us) return;
         links_.queue().cancel(node.timer);

@@ -66,7 +66,8 @@ public:
         return action;
     }
 
-    // Creates a write. Values are unique, so repeating a `draw` still yields a different batch.
+    // Creates a random write from `draw`. No value is ever reused, so two calls with the same `draw` still yield
+    // different batches.
     Batch batch(std::uint64_t draw) {
         Batch made;
         if (draw % 5 == 0) {
@@ -101,7 +102,8 @@ private:
         return write;
     }
 
-    // Keys are "a0" to "z0" and so on. Keys with an even number are never erased; the others may be.
+    // A key is a letter followed by a number, such as "a0" or "z1". Keys with an even number are never erased, whereas
+    // keys with an odd number may be.
     static std::string key_of(std::size_t n) {
         return std::string(1, static_cast<char>('a' + n / 2 % 26)) + std::to_string(n / 52 * 2 + n % 2);
     }
@@ -122,7 +124,8 @@ private:
         const std::string first = keys_[draw / 8 % keys_.size()];
         const std::string last = draw % 64 == 1 ? "" : std::string(1, static_cast<char>(first[0] + letters));
         to.add({.key = first, .cell = {.kind = Kind::range_tombstone, .value = last}});
-        // With multiple shards, put a new value in each shard to reveal whether its part of the batch was applied.
+        // If there are several shards, also put a new value in each one, so that a test can tell which shards applied
+        // their part of the batch.
         std::map<std::size_t, std::string> one_of_each;
         for (std::size_t n = 0; n < keys_.size(); n += 2) one_of_each.emplace(shard_of_(keys_[n]), keys_[n]);
         if (one_of_each.size() > 1)

@@ -21,7 +21,8 @@ public:
     using Node = typename State::Node;
     using MemberChange = cluster::MemberChange;
 
-    // Calls start(Node&) to start a new node, and rebuild(Node&) to start a replaced node with an empty disk.
+    // This object calls start(Node&) to start a new node, and rebuild(Node&) to start a replaced node with an empty
+    // disk.
     RingChanges(State& state, RingOperator<Ring>& others, std::function<void(Node&)> start,
                 std::function<void(Node&)> rebuild)
         : state_(state), operator_(others), start_(std::move(start)), rebuild_(std::move(rebuild)) {}
@@ -46,7 +47,8 @@ public:
         if (step.kind == Fault::Kind::move_shard) return move_shard_of(key, node.self());
         const bool other_is_dead = std::any_of(changes_.begin(), changes_.end(), [](const MemberChange& each) {
             return each.kind == MemberChange::Kind::remove || each.kind == MemberChange::Kind::replace;
-        }); // two dead nodes would block each other's removal
+        });
+        // Kill only one node at a time, because two dead nodes would block each other's removal.
         if (other_is_dead || state_.is_lost(node) || !state_.can_lose_disk_of(node)) return;
         ++state_.counts.crashes;
         state_.retire(node, true);
@@ -58,14 +60,15 @@ public:
                  .spec = {.directory = "another"}});
     }
 
-    // Starts changing the replication factor to the value in the ring's type. The new replicas are initially assigned
-    // to nodes that have never existed.
+    // Starts changing the replication factor to `Ring::Replication::replication_factor`. Each added replica is first
+    // assigned to a placeholder node, which never runs and counts as lost.
     void begin_to_change_copies() {
         const NodeId fresh{static_cast<std::uint32_t>(state_.nodes.size())};
         for (std::size_t added = state_.new_copies(); added != 0; --added) state_.retire(state_.add_node(), true);
         request({.kind = MemberChange::Kind::copies, .node = fresh, .copies = Ring::Replication::replication_factor});
     }
-    bool has_begun_all() const noexcept { return changes_.empty(); } // all nodes know what will move
+    // Whether every requested change has begun, which means that all nodes know which shards will move.
+    bool has_begun_all() const noexcept { return changes_.empty(); }
 
     // Call this once all faults have ended and the event queue is empty. Returns an error if a change did not complete.
     Result<void> finish() {
@@ -92,7 +95,7 @@ private:
         request({.kind = MemberChange::Kind::move, .node = to, .moves = {{shard, from, to}}});
     }
 
-    // A dead node blocks all other changes, so its removal goes first.
+    // Queues a change. Removals and replacements go to the front, because a dead node blocks all other changes.
     void request(const MemberChange& change) {
         if (change.kind == MemberChange::Kind::remove || change.kind == MemberChange::Kind::replace)
             changes_.push_front(change);
@@ -110,7 +113,8 @@ private:
             const bool receives = receive_shards();
             deliver_hints_of_leaving();
             if (settled_) return;
-            // Each step starts a new fence epoch, which interrupts running transfers, so usually let them finish first.
+            // A step starts a new fence epoch, which interrupts any shard transfers in progress. The step is therefore
+            // usually postponed while transfers are running.
             if (receives && state_.random.below(20) != 0) return schedule(pause_us);
             if (state_.must_rebuild() && state_.random.below(4) != 0) return schedule(retry_delay_us);
             change_members();
@@ -143,8 +147,9 @@ private:
         retire_gone();
     }
 
-    // Handles a rejected change. If a removal would leave too few nodes, the node is restarted instead. If a node to be
-    // replaced has already handed over all of its shards, it is removed instead.
+    // Handles a change that the ring rejected. A removal is rejected if it would leave too few nodes, in which case the
+    // node is restarted. A replacement is rejected if the node has already handed over all of its shards, in which case
+    // the node is removed.
     void refuse(const MemberChange& change) {
         forget(change);
         if (change.kind == MemberChange::Kind::replace)
@@ -187,7 +192,7 @@ private:
         }
     }
 
-    // Stops the nodes that are no longer members. Until this point, a dead node counts as a lost replica.
+    // Stops the nodes that are no longer members. A dead node counts as a lost replica until it is retired here.
     void retire_gone() {
         for (std::uint32_t number = 0; number < table_.members.size(); ++number) {
             if (table_.members[number].state != cluster::MemberState::gone) continue;

@@ -74,8 +74,9 @@ struct LastRead {
     ValueIds values{};
 };
 
-// Each client runs its operations sequentially, at least a microsecond apart, and picks a random coordinator for each.
-// The nodes must outlive this object, which in turn must outlive their operations. Not thread-safe.
+// Each client runs its operations one after another, at least a microsecond apart, and picks a random coordinator for
+// each operation. The nodes must outlive this object, and this object must outlive any operations still running on
+// them. Not thread-safe.
 template <class Ring>
 class RingClients {
 public:
@@ -103,7 +104,7 @@ public:
 
     static std::string key_of(std::uint64_t number) { return "key-" + std::to_string(number); }
 
-    // Issues an extra read to find the final value of a key. All sites have converged by then.
+    // Issues an extra read to find the final value of a key. Call this only after all sites have converged.
     void read(const std::string& key, Node& via) {
         auto call = std::make_shared<Call>();
         call->client = options_.clients;
@@ -206,8 +207,8 @@ private:
         finish(call, Operation::Outcome::ok, read);
     }
 
-    // If the store reports that nothing was written, the history records exactly that, so the checkers will notice if
-    // the value appears later.
+    // Records the outcome of a write. If the store reports that nothing was written, the outcome is `failed` rather
+    // than `unknown`, so that the checkers report a violation if the value appears later.
     void finish_write(const Shared& call, typename Ring::Write* write) {
         if (write == nullptr) return finish(call, Operation::Outcome::unknown, write);
         if (write->cell()) call->result.operation.version = version_of(*write->cell());
@@ -238,7 +239,8 @@ private:
         return id;
     }
 
-    // Maps a stamp to a number in the order of the conflict policy: by time, then by node, then tombstones last.
+    // Maps a cell's stamp to a number that sorts like the conflict policy: first by time, then by node. If both are
+    // equal, a tombstone sorts after a value.
     static std::uint64_t version_of(const Cell& cell) noexcept {
         constexpr std::uint64_t long_before_us = 1'699'999'000'000'000; // earlier than any clock of a simulation
         if constexpr (requires { C::node(cell); })

@@ -24,9 +24,9 @@ protected:
     ~RingEndpoint() = default;
 };
 
-// Reports every node as reachable. An update is delivered at most once, as env/network.hpp requires; any other message
-// may arrive twice. The queue, the model, the endpoints and this object must outlive the events that it schedules. Not
-// thread-safe.
+// This network reports every node as reachable. It delivers a MessageKind::update at most once, as env/network.hpp
+// requires, but may deliver any other message twice. The network, the queue, the model and the endpoints must all
+// outlive the network's scheduled events. Not thread-safe.
 class RingNetwork final : public kvilt::Network {
 public:
     // The action that a fault injection hook chooses for a message as it is sent.

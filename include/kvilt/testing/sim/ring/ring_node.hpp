@@ -76,8 +76,8 @@ public:
 
     // ---- start, restart and crash
 
-    // Starts the node with an empty disk. `is_complete` is true in a new ring, where there is no data to rebuild.
-    // `placement` is the placement that the operator supplies, or null for the initial one.
+    // Starts the node with an empty disk. Pass true for `is_complete` if the ring is new, so that the node has no data
+    // to rebuild. The node starts with `placement`, or with the ring's initial placement if that is null.
     Result<void> begin(bool is_complete, const typename Ring::Placement* placement = nullptr) {
         placement_ = placement == nullptr ? context_.placement : *placement;
         world_ = std::make_unique<MemoryWorld>(
@@ -88,8 +88,8 @@ public:
         knows_fences_ = false;
         return {};
     }
-    // Lets a node with an empty disk take part in membership changes, although it serves nothing else until its rebuild
-    // is complete. Otherwise, a member table that only some nodes have adopted would block the rebuild.
+    // Lets a node with an empty disk answer membership requests, but no others, before its rebuild is complete. Without
+    // this, a member table that only some nodes have adopted could not reach this node and would block the rebuild.
     Result<void> enter_fence_epoch(std::uint64_t fence_epoch) {
         KVILT_TRY(member_->enter_fence_epoch(fence_epoch));
         knows_fences_ = true;
@@ -100,14 +100,15 @@ public:
     // the disk is damaged.
     Result<void> restart() {
         knows_fences_ = false;
-        placement_ = context_.placement; // a node remembers only what is on its disk
+        // Reset the in-memory placement, because a restarted node remembers only what is on its disk.
+        placement_ = context_.placement;
         KVILT_TRY(open(false));
         KVILT_TRY_ASSIGN(is_complete, member_->metadata().is_complete());
         serving_ = is_complete;
         return {};
     }
 
-    // Call when the node has received all its data from the others.
+    // Call this once the node has received all of its data from the other nodes.
     Result<void> finish_rebuild() {
         KVILT_TRY(member_->metadata().set_complete());
         serving_ = true;
@@ -197,7 +198,7 @@ private:
         if (random_.below(100) >= context_.reads_during_sync.power_lost_percent) return;
         after_power_loss_ =
             world_->crash(CrashChoice::seeded(random_.next(), context_.reads_during_sync.unsynced_kept_percent));
-        context_.network.links().crash(self_); // messages that it sends from now on are lost
+        context_.network.links().crash(self_); // any message that the node sends from now on is lost
     }
 
     // Ends the node's process. The next process starts with `world`.
@@ -228,8 +229,9 @@ private:
         return fresh ? record_files() : Result<void>{};
     }
 
-    // Records the contents of the files, minus trailing zeros. By the time the node has all of its data, the log has a
-    // synced frame after the recorded bytes.
+    // Records the contents of the node's files, without trailing zeros, so that flip() can pick a byte to corrupt. By
+    // the time the node has all of its data, a synced log frame follows the recorded bytes, so corruption in them
+    // cannot be mistaken for a torn tail.
     Result<void> record_files() {
         files_at_start_.clear();
         KVILT_TRY_ASSIGN(names, world_->files().list("node"));
@@ -249,13 +251,13 @@ private:
     DeterministicRandom random_;
     std::uint64_t disks_ = 0;
     std::unique_ptr<MemoryWorld> world_{};
-    std::unique_ptr<MemoryWorld> after_power_loss_{}; // the environment after a power loss during a request
+    std::unique_ptr<MemoryWorld> after_power_loss_{}; // the disk as left by a power loss during a request
     std::unique_ptr<Member> member_{};                // uses world_
     bool serving_ = false;
-    bool knows_fences_ = false;    // relevant only while the node is not serving
+    bool knows_fences_ = false;    // if set, the node answers membership requests even before it is serving
     bool syncing_request_ = false; // serving a request that may sync
     std::vector<std::shared_ptr<OwnedMessage>> waiting_{};
-    std::map<std::string, std::string> files_at_start_{}; // content of its files when the node last started
+    std::map<std::string, std::string> files_at_start_{}; // file contents when the node last started
     RunningOperations operations_;                        // the operations refer to member_
 };
 /// @endcond

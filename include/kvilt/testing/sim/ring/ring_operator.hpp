@@ -12,7 +12,8 @@
 /// @cond
 namespace kvilt::sim {
 
-// Runs one rebuild or purge at a time. Each runs on a node, which may crash before it finishes.
+// Runs rebuilds and purges, one at a time. Each operation runs on one of the nodes, and that node may crash before the
+// operation finishes.
 template <class Ring>
 class RingOperator {
 public:
@@ -68,7 +69,7 @@ public:
         });
     }
 
-    // If `certain` is true, a failure counts as a violation.
+    // Delivers the hints that `from` holds for `to`. If `certain` is true, a failed delivery counts as a violation.
     void deliver_hints(Node& from, Node& to, bool certain) {
         using DeliverHints = typename Ring::DeliverHints;
         from.launch(std::unique_ptr<DeliverHints>(new DeliverHints(from.member().deliver_hints_to(to.self()))),
@@ -127,7 +128,8 @@ private:
                     });
     }
 
-    // The membership may have changed since the node started with its empty disk.
+    // Brings the node's placement and fence epoch up to date, because the membership may have changed since the node
+    // started with its empty disk.
     void begin_with_latest(Node& node) {
         const typename Ring::Placement& latest = state_.latest_placement();
         if (latest.placement_version() > node.placement().placement_version()) {

@@ -96,7 +96,9 @@ public:
         run_until_idle();
         if constexpr (Ring::has_member_table)
             state_.require_success(changes_.finish(), "changing members without faults");
-        for (const bool certain : {false, true}) // the first try may hit a newer fence epoch
+        // Make two passes and tolerate failures in the first, where a node may be rejected for using an old fence
+        // epoch.
+        for (const bool certain : {false, true})
             each_pair([&](Node& from, Node& to) {
                 operator_.deliver_hints(from, to, certain);
                 run_until_idle();
@@ -163,7 +165,7 @@ private:
             } else if (!state_.is_lost(node)) {
                 if (!node.is_running()) restart(node);
             } else {
-                // The node may be running, because it restarts after a power loss.
+                // The node may already be running again, because nodes restart on their own after a power loss.
                 if (node.is_running()) node.crash(CrashChoice::everything());
                 replace(node);
             }

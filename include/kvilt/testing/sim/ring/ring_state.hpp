@@ -22,7 +22,7 @@ struct RingState {
     using Timeouts = typename Node::Timeouts;
     using StampClock = typename Ring::StampClock;
 
-    // Calls lose_power(Node&) when a node has lost power during a request.
+    // `lose_power` is called when a node has lost power during a request.
     RingState(const RingOptions<Ring>& given, std::function<void(Node&)> lose_power)
         : options(given), power_lost(std::move(lose_power)), random(mix(given.seed, 0x7269)),
           placement(typename Ring::Partition::Map(given.setting.partition, first_copies(given)), first_copies(given)),
@@ -62,8 +62,8 @@ struct RingState {
         return others;
     }
 
-    // Whether this node's disk can be lost without losing an acknowledged write. RingOptions::lost_site allows a whole
-    // site to be lost.
+    // Whether this node's disk can be lost without losing an acknowledged write. As an exception, if
+    // RingOptions::lost_site is set, every disk at that site may be lost.
     bool can_lose_disk_of(const Node& node) const {
         const std::vector<NodeId> others = lost_besides(node);
         if constexpr (sites_of<typename Ring::Replication> > 1)
@@ -77,7 +77,7 @@ struct RingState {
 
     // ---- rings whose members change
 
-    // Stops a node permanently. If `is_lost` is true, it still counts as a lost replica.
+    // Stops a node permanently. If `is_lost` is true, the node continues to count as a lost replica.
     void retire(const Node& node, bool is_lost) {
         retired[node.self().number] = true;
         set_lost(node, is_lost);

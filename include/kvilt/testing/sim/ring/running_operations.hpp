@@ -17,7 +17,8 @@ struct OperationTimeouts {
     std::uint64_t expire_us = 60'000;
 };
 
-// Does not depend on the ring's type, so it is compiled only once. `links` must outlive this object. Not thread-safe.
+// This class does not depend on the ring's type, so it is compiled only once. `links` must outlive this object. Not
+// thread-safe.
 class RunningOperations {
 public:
     RunningOperations(NodeId node, Network& links) : node_(node), links_(links) {}
