@@ -11,6 +11,9 @@ log = logging.getLogger("mkdocs.kvilt")
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGE = re.compile(r"<a\b.*?</a>|<[^>]*>|\bdocs/(?P<page>[\w/-]+)\.md\b")
 
+# Doxygen links any capitalized word that names a type, such as the first word of "Reads the value of a key".
+LINKED_VERB = re.compile(r'(<p ?>|<dd>|<td>|"mdescRight">|"desc">|\. )<a class="el"[^>]*>(Reads|Writes|Sets)</a>')
+
 
 def link_page(match):
     """Turns the name of a documentation page in a comment into a link."""
@@ -44,7 +47,7 @@ def on_post_build(config):
     query = 'this.DOMSearchField().value.replace(/^ +/, "")'
     replace_in(api / "search/search.js", query, query + '.replace(/^.*::(?=.)/, "")')
     for page in api.glob("*.html"):
-        html = page.read_text(encoding="utf-8")
+        html = LINKED_VERB.sub(r"\1\2", page.read_text(encoding="utf-8"))
         if "docs/" in html:
             html = PAGE.sub(link_page, html)
         # Doxygen 1.9 links to these sections even if all their entries are excluded.
