@@ -17,7 +17,7 @@
 
 #include <concepts>
 #include <memory>
-#include <mutex> // provides the durations, and compiles faster than <chrono>
+#include <mutex> // provides the std::chrono duration types, and compiles faster than <chrono>
 #include <optional>
 #include <span>
 #include <string>
@@ -178,7 +178,7 @@ concept KeepsMaintenancePromises = requires(B& b, const B& reader) {
     requires !Provides<B, Capability::checkpoints, Capability::sharded> || requires { b.wait_for_checkpoint(); };
 };
 
-// The capabilities that only monitors, type-erased handles and Redis have.
+// Checks the members required by the capabilities that only monitored stores, type-erased handles and Redis have.
 template <class B>
 concept KeepsSpecialPromises = requires(B& b, Bytes key, const Batch& batch, const typename B::PutOptions& options) {
     requires !Provides<B, Capability::monitored> || requires { b.stop_events(); };

@@ -50,13 +50,14 @@ struct ValueCodec<T> {
     using BuiltIn = void;
     /// The hash of the schema of `T`. It changes when a field is added, renamed or given a different type.
     static constexpr std::uint32_t schema = typed::schema_of<T>();
-    /// The hash that kvilt 0.6 used for the same encoding. It differs only if a variant has named alternatives.
+    /// The schema hash that kvilt 0.6 used for `T`. It differs from `schema` only if `T` contains a variant with named
+    /// alternatives.
     static constexpr std::uint32_t unnamed_schema = typed::unnamed_schema_of<T>();
 
     /// Appends the schema hash and the encoding of `value` to `to`.
     static void append(std::string& to, const T& value) {
         constexpr std::size_t least = sizeof schema + typed::ValuePart<T>::bytes_min;
-        if (least > 15 && to.empty()) to.reserve(3 * least); // most values then allocate once
+        if (least > 15 && to.empty()) to.reserve(3 * least); // so that most values need only one allocation
         coding::append(to, schema);
         typed::ValuePart<T>::append(to, value);
     }

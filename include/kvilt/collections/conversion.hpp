@@ -84,7 +84,8 @@ inline constexpr std::uint32_t migration_number = 0;
 template <std::uint32_t number, class Function>
 inline constexpr std::uint32_t migration_number<Migration<number, Function>> = number;
 
-// An unnumbered function returns the program's `Value`; a migration returns whichever type it declares.
+// Wraps `function` in a Conversion. An unnumbered conversion function must return `Value`, the program's current row
+// type, whereas a numbered migration produces whichever type it declares.
 template <class Value, std::uint32_t number, class Function>
 Conversion conversion_by(Function function) {
     constexpr bool names_its_type = requires { typename ArgumentOf<Function>::type; };
@@ -131,7 +132,8 @@ consteval bool are_in_order() {
 
 struct NoIndexes {};
 
-// The caller has filled in the name, kind, key and indexes of `program`. `Indexes` is an IndexSet or NoIndexes.
+// Opens the collection that `program` declares. The caller must already have filled in its name, kind, key and indexes.
+// `Indexes` is an IndexSet or NoIndexes.
 template <class Value, class Indexes, class S, class... Functions>
 Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&& program, bool creates,
                                                           const Functions&... functions) {

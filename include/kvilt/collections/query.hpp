@@ -24,7 +24,8 @@ namespace collections {
 template <class S>
 class QueryEraser;
 
-// A detail::Cursor that stops permanently after `pairs_max` steps in either direction. Empty if given no cursor.
+// A detail::Cursor that stops permanently after `pairs_max` steps in either direction. If it is constructed without an
+// underlying cursor, it yields no entries.
 template <class Cursor>
 class LimitedCursor {
 public:
@@ -89,7 +90,8 @@ struct NextMember {
     using type = std::tuple_element_t<named, Members>;
 };
 
-// The type of a braced bound: all fields after the first `named`.
+// The type of a query bound that is written as a braced list. It holds the key fields that remain after skipping the
+// first `named` fields.
 template <class Members, std::size_t named, class = std::make_index_sequence<std::tuple_size_v<Members> - named>>
 struct BracedBound;
 template <class Members, std::size_t named, std::size_t... n>
@@ -138,7 +140,8 @@ class Query {
     using Layout = collections::KeyLayout<Keys, Source::is_map>;
     using Members = typename Layout::Members;
     using Bound = typename collections::BracedBound<Members, named>::type;
-    // These aliases are templates because a store that cannot scan a map can still erase a range of it.
+    // These aliases are templates so that they are instantiated only when a query is run. A store that cannot scan a
+    // map can then still use a Query to erase a range of it.
     template <class From = Source>
     using Limited = collections::LimitedCursor<decltype(std::declval<const From&>().scan({}, {}))>;
     template <class From = Source>
@@ -159,8 +162,8 @@ public:
     using Page = PageOf<Entry>;
 
     /// @cond
-    // Used by Map and Table. Selects the keys that start with `first`, whose first `placed` bytes determine the shard.
-    // Selects nothing if `first` has no value.
+    // Used by Map and Table. Selects the keys that start with the prefix `first`, or no keys if `first` is
+    // std::nullopt. The leading `placed` bytes of the prefix determine the shard.
     Query(Source source, const std::optional<std::string>& first, std::size_t placed)
         : source_(std::move(source)), first_(first.value_or(std::string())), placed_(placed),
           rows_(!first       ? Range{{}, std::string()}
@@ -421,7 +424,8 @@ private:
         return *this;
     }
 
-    // A tuple bound covers several fields, unless the next field is itself composite.
+    // Appends the encoding of `bound` to `key`. A tuple normally supplies values for several consecutive fields.
+    // However, if the next field is itself composite, the tuple is the value of that one field.
     template <class Argument>
     typed::Fit append_bound(std::string& key, const Argument& bound) const {
         using Next = typename collections::NextMember<Members, named>::type;

@@ -545,8 +545,9 @@ private:
     }
     std::string key_of(const Row& row) const { return *find_key(row.*partition, row.*sort...); }
 
-    // The functions below ignore indexes if the backend does not satisfy CommitsRows. That is safe because, with such a
-    // backend, either open() has rejected the indexes or the table's definition rejects all writes.
+    // The functions below maintain indexes only if the backend supports conditional batches (CommitsRows). Other
+    // backends never write to an indexed table: either open() has rejected the indexes, or the table's definition
+    // rejects all writes.
     WriteResult put_row(const Row& row, const PutOptions& options) {
         KVILT_TRY(this->check_write());
         const std::string key = key_of(row);
@@ -606,7 +607,7 @@ private:
         });
     }
 
-    // Adds a row and its index entries. If the table has indexes, it must not already contain this key.
+    // Adds a row and its index entries to `batch`. If the table has indexes, no row with the same key may exist yet.
     Result<void> add_row(Batch& batch, const Row& row, const PutOptions& options) const {
         return this->add_to_batch(batch, Kind::put, [&](const Definition& current) -> Result<void> {
             const std::string key = key_of(row);

@@ -9,7 +9,8 @@ namespace kvilt::compose {
 
 namespace detail {
 
-// Plain recursion compiles faster than hana::find_if: docs/decisions/0058-hana-lists-the-slots.md
+// Finds the policy for `slot` by plain recursion, which compiles faster than hana::find_if. See
+// docs/decisions/0058-hana-lists-the-slots.md.
 template <Slot slot, class Default, class... Ps>
 struct Pick {
     using type = Default;

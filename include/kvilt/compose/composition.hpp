@@ -114,7 +114,8 @@ struct Composition {
     ///
     /// Every store calls this function when it is opened.
     ///
-    /// @retval Errc::invalid_option An option is out of range, or conflicts with another. The message names the first.
+    /// @retval Errc::invalid_option An option is out of range, or conflicts with another. The message names the first
+    ///     invalid option.
     static Result<void> validate(const Options& options) {
         KVILT_TRY(boost::hana::unpack(policies, [&]<class... Chosen>(Chosen...) {
             Result<void> valid;

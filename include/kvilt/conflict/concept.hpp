@@ -97,9 +97,11 @@ concept ConflictPolicy = Policy<C> && C::slot == Slot::conflict && requires {
 
 /// A conflict policy whose stamps grow as they record replaced writes, and must be pruned from time to time.
 ///
-/// `needs_pruning(cell)` returns whether a stamp is long enough to be worth pruning. `pruned(cell, scratch)` returns
-/// the same values without that history, and is called only once all replicas agree. It may take a third argument: a
-/// fence epoch that every node has entered, so that no new cell can be stamped with an earlier epoch.
+/// `needs_pruning(cell)` returns whether a stamp is long enough to be worth pruning. `pruned(cell, scratch)` returns a
+/// cell with the same values but without the record of replaced writes. It is called only once all replicas agree.
+///
+/// `pruned()` may take a fence epoch as a third argument. Every node has already entered that epoch, so no new cell can
+/// be stamped with an earlier one.
 template <class C>
 concept prunes = requires(const Cell& cell, std::string& scratch) {
     { C::needs_pruning(cell) } -> std::same_as<bool>;
@@ -108,9 +110,9 @@ concept prunes = requires(const Cell& cell, std::string& scratch) {
 
 /// A conflict policy whose replicated cells can carry an expiry deadline.
 ///
-/// `write()` receives the deadline as an 8-byte context. `deadline(cell)` returns it, or `no_deadline` if the cell has
-/// none. `expired(cell, scratch)` returns a tombstone that covers the cell but no later write; every node must produce
-/// exactly the same bytes for it.
+/// `write()` receives the deadline as an 8-byte context. `deadline(cell)` returns the cell's deadline, or `no_deadline`
+/// if it has none. `expired(cell, scratch)` returns a tombstone that supersedes the cell but not any later write. Every
+/// node must produce exactly the same bytes for that tombstone.
 template <class C>
 concept has_deadlines = requires(const Cell& cell, std::string& scratch) {
     { C::deadline(cell) } -> std::same_as<Deadline>;

@@ -145,8 +145,10 @@ struct Crdt : VectorClock<> {
 
     // ---- Pruning
 
-    /// A purge consolidates a counter once it has more than this many parts. Parts accumulate because a node starts a
-    /// new one after each crash. Above this limit, nodes stop updating parts from earlier fence epochs.
+    /// The number of parts above which a purge merges the old parts of a counter into one.
+    ///
+    /// Parts accumulate because a node starts a new part after each crash. While a counter exceeds this limit, nodes do
+    /// not update its parts from earlier fence epochs, because a purge may be merging them.
     static constexpr std::size_t counter_parts_max = 8;
 
     /// Returns whether the cell is a counter with too many parts, or has a version vector that needs pruning.
@@ -154,8 +156,9 @@ struct Crdt : VectorClock<> {
 
     /// Prunes the version vector, and consolidates a counter that has too many parts.
     ///
-    /// Every node must have reached `fence_epoch`, so that parts from earlier epochs can no longer change. These parts
-    /// are replaced by their sum, which is identical on every replica and supersedes them in any later join.
+    /// The parts from epochs before `fence_epoch` are replaced by their sum. The sum is identical on every replica, and
+    /// supersedes those parts in any later join. Every node must already have reached `fence_epoch`, which guarantees
+    /// that the replaced parts can no longer change.
     static Cell pruned(const Cell& cell, std::string& scratch, std::uint64_t fence_epoch = 0) {
         const auto final_part = [fence_epoch](Bytes sibling) {
             const auto part = detail::CounterPart::read(sibling);
@@ -180,7 +183,7 @@ struct Crdt : VectorClock<> {
     }
 
 private:
-    static constexpr detail::Actor sums = 0; // the actor for consolidated parts; real incarnations start at 1
+    static constexpr detail::Actor sums = 0; // owns consolidated parts; never a node, whose incarnations start at 1
     static constexpr std::uint32_t integer_schema = 0x01d2b85f;
     static constexpr std::uint32_t strings_schema = 0x1bbf5bb7;
 
@@ -221,8 +224,8 @@ private:
         return replace(there, detail::ItemPart::bytes(item), by, is_same, scratch);
     }
 
-    // Removes an item. The cell that the client observed is merged in first, because this replica may be missing part
-    // of it.
+    // Removes an item. The operation carries the cell that the client read. That cell is joined with the stored cell
+    // first, because this replica may have missed some of the writes that the client saw.
     static Result<Cell> remove(const Cell& there, Bytes operation, const WriteStamp& by, std::string& scratch) {
         coding::Reader reader(operation);
         const std::uint64_t fence_epoch = reader.varint();

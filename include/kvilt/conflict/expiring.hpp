@@ -9,7 +9,7 @@
 #include <kvilt/detail/env/posix_clock.hpp>
 
 #include <algorithm>
-#include <condition_variable> // declares the clocks, and compiles faster than <chrono>
+#include <condition_variable> // declares the std::chrono clocks, and compiles faster than <chrono>
 #include <optional>
 
 namespace kvilt {

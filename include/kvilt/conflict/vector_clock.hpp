@@ -73,16 +73,17 @@ struct VectorClock {
     /// The maximum total size of a key's siblings after a put: 128 MiB.
     static constexpr std::size_t siblings_value_bytes_max = value_bytes_max / 8;
 
-    /// The maximum size of a stamp after a put, in bytes. It leaves extra room because a join can lengthen the varints
-    /// that encode the dots.
+    /// The maximum size of a stamp after a put, in bytes. This limit leaves extra room in the record, because a later
+    /// join can lengthen the varints that encode the dots.
     static constexpr std::size_t written_stamp_bytes_max = stamp_bytes_max / 16;
 
-    /// The maximum size of a stamp after an erase, in bytes. It is higher so that a key at its limit can still be
-    /// erased.
+    /// The maximum size of a stamp after an erase, in bytes. It is higher than the limit for puts, so that a key that
+    /// has reached that limit can still be erased.
     static constexpr std::size_t erased_stamp_bytes_max = stamp_bytes_max / 2;
 
     /// A stamp needs pruning once its version vector has more than this many idle entries, which are entries that no
-    /// current sibling refers to. Three nodes reach this limit after about ten crashes each.
+    /// current sibling refers to. A key written by three nodes reaches this limit after each node has crashed about ten
+    /// times.
     static constexpr std::size_t idle_entries_max = 32;
 
     /// Merges two cells, keeping every sibling that neither cell has superseded. Allocates only if neither cell covers

@@ -50,8 +50,8 @@ struct Version {
     /// Returns whether `a` wins over or equals `b`.
     static bool covers(const Cell& a, const Cell& b) noexcept { return compare(a, b) >= 0; }
 
-    /// Returns whether `incoming` loses to the stored cell `present`. If `incoming` is a new write that another replica
-    /// has accepted, this means that the write is lost.
+    /// Returns whether `incoming` loses to the stored cell `present`. If the losing cell is a new write that another
+    /// replica has already accepted, that write is lost.
     static bool drops_incoming(const Cell& present, const Cell& incoming) noexcept {
         return compare(incoming, present) < 0;
     }

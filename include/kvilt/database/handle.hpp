@@ -20,7 +20,7 @@ namespace kvilt {
 
 namespace detail {
 
-// A front end that owns its backend, other than a BasicDatabase.
+// A store that can be moved into a BasicDatabase: it owns its backend and is not itself a BasicDatabase.
 template <class S>
 concept ErasableStore = std::derived_from<std::remove_cvref_t<S>, Maintenance<std::remove_cvref_t<S>>> &&
                         !Provides<std::remove_cvref_t<S>, Capability::type_erased>;
@@ -62,7 +62,8 @@ public:
     using EraseOptions = WriteOptions;
     /// The result of put() and erase().
     using PutResult = Result<void>;
-    /// The listed capabilities, plus any that they imply or that the handle can emulate on every store.
+    /// The capabilities in `listed`, the capabilities that those imply, and any that the handle can emulate on every
+    /// store.
     static constexpr Capabilities provides = Backend::provides;
     /// True if `provides` contains the given capability.
     template <Capability one>

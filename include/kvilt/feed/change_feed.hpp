@@ -100,8 +100,8 @@ public:
 
     /// Returns true if next() has yet to return some of the commits that the feed already knows about.
     ///
-    /// The feed looks for new commits only when next() is called with this backlog empty. Use has_more() to drain the
-    /// backlog and then stop, since on a busy store next() might never run out of commits.
+    /// These commits are the feed's backlog. next() looks for newer commits only when the backlog is empty. On a busy
+    /// store, next() might never run out of commits, so use has_more() to drain the backlog and then stop.
     [[nodiscard]] bool has_more() const noexcept {
         if (!readers_.is_open()) return false;
         for (std::size_t shard = 0; shard < shards_; ++shard)
@@ -137,9 +137,9 @@ private:
         return {};
     }
 
-    // Returns the next commit of `shard` or, if that commit depends on an undelivered commit in another shard, the
-    // earlier commit. Dependencies have no cycles, so the search visits each shard at most once, unless the history is
-    // damaged.
+    // Returns the next commit of `shard`. If that commit depends on an undelivered commit in another shard, follows the
+    // dependency and returns the earlier commit instead. Dependencies cannot form a cycle, so a search that takes more
+    // steps than there are shards means that the history is damaged.
     Result<Batch> take_from(std::size_t shard) {
         for (std::size_t visited = 0; visited < shards_; ++visited) {
             KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
@@ -158,8 +158,12 @@ private:
 
     static Bytes descriptor_of(const Frame& part) noexcept { return first(part.records).value(); }
 
-    // Each part of a batch lists the first sequence number of every part and, for a transaction, the last sequence
-    // number that it read in other shards. Returns a shard whose reader has not reached that point yet, if any.
+    // Returns a shard from which earlier commits must be delivered before this cross-shard batch, or nothing if the
+    // batch is ready.
+    //
+    // `parts` is the batch's descriptor, which says how far each shard's reader must have advanced. It lists the first
+    // sequence number of each part of the batch. For a transaction, it also lists the last sequence number that the
+    // transaction read in each other shard.
     Result<std::optional<std::size_t>> find_shard_to_read_first(Bytes parts) {
         std::optional<std::size_t> late;
         std::optional<Error> error;
@@ -178,7 +182,8 @@ private:
         return late;
     }
 
-    // Reassembles a batch once every shard's reader has reached its part. The descriptor was read from `origin`.
+    // Reassembles a cross-shard batch from its per-shard parts. Every shard's reader must have reached its part.
+    // `origin` is the shard from which `descriptor` was read.
     Result<Batch> join(Bytes descriptor, std::size_t origin) {
         const auto parts = cluster::BatchParts::parse(descriptor);
         std::vector<std::size_t> shards;
@@ -207,8 +212,11 @@ private:
         return records;
     }
 
-    // A range tombstone is repeated in every part of a batch but must be delivered once, after the records that precede
-    // it in any part. Copies those records and the tombstone. Returns whether there was a tombstone.
+    // Copies the records of every part to `to`, up to the next range tombstone, and then copies that tombstone. Returns
+    // false if there was no tombstone left.
+    //
+    // A range tombstone is repeated in every part of a batch, but it must be delivered only once, and only after all
+    // the records that precede it.
     static bool add_until_erased_range(std::span<Bytes> parts, Batch& to) {
         const LogRecord* range = nullptr;
         for (Bytes& part : parts) {

@@ -27,7 +27,8 @@ class SnapshotGuard;
 
 namespace detail {
 
-// The type of a read's last argument if it is omitted or is a braced list. Without replication, it is an empty struct.
+// The type of the last argument of a read, when the caller omits that argument or passes a braced list. For a store
+// without replication, the type is an empty struct.
 template <class S>
 using ReadOptionsOf =
     std::conditional_t<Provides<BackendIn<S>, Capability::consistency_levels>, ReadOptions, NoOptions>;
@@ -298,13 +299,15 @@ private:
         return ReadAtOf<B>{self().read_point(), detail::level_of<B>(level)};
     }
 
-    // Keeps the bytes passed to a callback valid no matter what the callback does. A local engine needs no guard,
-    // because its epoch pin keeps the record alive and tells close() that a read is in progress.
+    // Returns a guard that keeps the bytes passed to a callback valid, no matter what the callback does. A local engine
+    // needs no guard, because the read already holds an epoch pin. The pin keeps the record alive and tells close()
+    // that a read is in progress.
     template <class At>
     [[gnu::always_inline]] auto guard_callback([[maybe_unused]] At& at) const {
         using B = detail::BackendIn<Derived>;
         if constexpr (Provides<B, Capability::in_transaction>) {
-            // A transaction frees an overwritten value immediately unless a snapshot can see it, so take a snapshot.
+            // If the callback overwrites the key, the transaction frees the old value immediately unless a snapshot can
+            // see it. This guard takes a snapshot to keep the value alive.
             struct PinnedWrites {
                 PinnedWrites(const B& transaction, At& read) : guard(transaction) {
                     if (read.snapshot == nullptr) read = guard.at();

@@ -92,7 +92,8 @@ template <class Visitor, class... Arguments>
         return visit(std::forward<Arguments>(arguments)...) != Visit::stop;
 }
 
-// The loop of ScanRange::for_each(). Always inlined, so that a constant direction needs no branch per step.
+// The loop of ScanRange::for_each(). It is always inlined so that, when `direction` is a constant, the compiler can
+// remove the direction check from each step.
 template <class Key, class Value, class Leased, class Visitor>
 [[gnu::always_inline]] inline Result<void> visit_entries(Leased& leased, Direction direction, Visitor& visit) {
     std::optional<Result<void>> stopped;

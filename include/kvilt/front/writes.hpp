@@ -259,8 +259,8 @@ private:
         return backend().write(key, value, condition, options);
     }
 
-    // Called when the stored bytes differ from `expected`. They may still be an older encoding of an equal value, or a
-    // value of a different type.
+    // Called when the stored bytes differ from `expected`. Handles two special cases: the stored value may be equal to
+    // `expected` but use an older encoding, or it may have a different type.
     template <class Expected, class Options>
     [[gnu::noinline]] Result<bool> after_mismatch(Bytes key, [[maybe_unused]] Bytes expected,
                                                   [[maybe_unused]] Bytes desired,
@@ -273,7 +273,8 @@ private:
             if (!written || *written) return written;
         }
         if constexpr (requires { Codec::decode(expected); }) {
-            // Other read errors are ignored, because "not written" is still the correct answer.
+            // Read the value to detect a type mismatch. Any other read error is ignored, because the comparison has
+            // already failed and false is still the correct result.
             auto stored = detail::read_value<Expected>(backend(), key);
             if (!stored.has_value() && stored.error() == Errc::incompatible) {
                 Result<bool> failed = std::unexpected(std::move(stored).error());
@@ -289,7 +290,7 @@ private:
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (in_transaction()) {
             KVILT_TRY(batch.check_entries(backend().store()));
-            KVILT_TRY(batch.check_fences()); // otherwise a stale batch would make every retry fail
+            KVILT_TRY(batch.check_fences()); // fail now, because retrying cannot fix a batch with an old schema
         } else {
             KVILT_TRY(batch.check_rows(detail::identity_of(backend())));
         }

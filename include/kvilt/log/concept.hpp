@@ -53,14 +53,14 @@ struct SealedSegment {
 /// A segment is *live* if it is listed in `sealed`, or if its number is at least `unlisted_from` and it is not listed
 /// in `freed`. Any other segment file is a leftover that can be deleted.
 struct LogState {
-    /// The listed segments. Each one is durable up to its recorded end.
+    /// The segments that the manifest lists explicitly. Each one is durable up to its recorded end.
     std::vector<SealedSegment> sealed{};
     /// Segments numbered below this are live only if they are listed in `sealed`.
     SegmentNumber unlisted_from = 1;
     /// The freed segments whose numbers are at least `unlisted_from`, in ascending order.
     std::vector<SegmentNumber> freed{};
-    /// The position at which recovery reopened a segment that is not in `sealed`. If that segment is live, it is
-    /// durable up to this position.
+    /// The end of the last recovered segment, if recovery reopened that segment for writing instead of adding it to
+    /// `sealed`. As long as the segment is live, it is durable up to this position.
     LogPosition reopened{};
 
     /// Returns whether segment `number` is live.

@@ -25,9 +25,11 @@ public:
     void reopen(std::size_t) noexcept {}
     void file_replaced(std::size_t) noexcept {}
 
-    // Switches the rest of the segment to small pages, so that syncing a small commit writes back little data. To do
-    // so, it turns off readahead, which is the only source of large folios in a mapping, and unmaps the pages so that
-    // they can be evicted. Any earlier records that are evicted along with them are read back in the background.
+    // Switches the rest of the segment to small pages, so that syncing a small commit writes back little data.
+    //
+    // A mapping gets large folios only through readahead, so this function turns readahead off. It then unmaps and
+    // evicts the existing pages. That can also evict records before `end`, so the kernel is asked to read those back in
+    // the background.
     void use_small_pages(File& file, std::size_t end) const noexcept {
         const std::size_t begin = folio_begin(end);
         mapping_->advise(Mapping::Advice::random, begin, mapping_->bytes() - begin);
@@ -36,9 +38,11 @@ public:
         mapping_->advise(Mapping::Advice::will_need, begin, end - begin);
     }
 
-    // Before the kernel writes back a page, it write-protects the page and interrupts every thread, once per page. In a
-    // virtual machine, this accounted for a quarter of the time of an overwrite workload with threads::Many. To avoid
-    // it, we unmap the range to be synced, and the prepared pages after it, in a single call.
+    // Unmaps the range to be synced, and the prepared pages after it, in a single call.
+    //
+    // If the pages stayed mapped, the kernel would write-protect each one before writing it back, interrupting every
+    // thread once per page. In a virtual machine, that took a quarter of the time of an overwrite workload with
+    // threads::Many.
     void will_sync(std::size_t begin, std::size_t end) const noexcept {
         if (end - begin >= rests_bytes_min)
             mapping_->advise(Mapping::Advice::dont_need, begin, mapping_->bytes() - begin);

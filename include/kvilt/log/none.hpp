@@ -137,7 +137,7 @@ public:
     Result<void> seal() noexcept { return {}; }
     /// Returns the position after the last commit.
     LogPosition end() const noexcept { return LogPosition::unpack(end_.load(std::memory_order_acquire)); }
-    /// Returns end(), so that no caller ever waits for a sync.
+    /// Reports the whole log as synced, so that no caller ever waits for a sync.
     LogPosition synced() const noexcept { return end(); }
 
     /// Returns the number of the active segment, or 0 if there is none.

@@ -10,8 +10,10 @@ namespace kvilt::log {
 /// Options for the write-ahead log (WAL). Set them through the `.log` field of the store's options.
 struct Options {
     /// When to sync the WAL to disk. Syncing more often loses fewer writes in a power failure, but a sync takes far
-    /// longer than the write itself. Linearizable rings default to `Sync::every_write` and accept no other value unless
-    /// they use unsafe::volatile_replicas.
+    /// longer than the write itself.
+    ///
+    /// A linearizable ring defaults to `Sync::every_write`. It accepts other values only with
+    /// unsafe::volatile_replicas.
     Sync sync = Sync::never;
 
     /// The maximum time between syncs with `Sync::interval`. Must be positive in that mode. A longer interval means

@@ -56,7 +56,8 @@ public:
         return Base::finish_recovery(scan);
     }
 
-    // Called after recovery has restored the commits up to `recovered` and made them durable.
+    // Starts a new Timeline. The engine calls this once recovery has restored the commits up to `recovered` and made
+    // them durable.
     Result<void> begin_timeline(Sequence recovered) {
         auto begun = history_.begin_timeline(recovered);
         while (!begun && begun.error() == Errc::full && drop_history()) begun = history_.begin_timeline(recovered);
@@ -82,7 +83,8 @@ public:
         static_cast<void>(this->context().environment.files->sync_directory(this->context().directory));
     }
 
-    // The file must not be recycled: it now belongs to the history, and a subscriber may still be reading it.
+    // Frees a segment without recycling its file. The file now belongs to the history, and a subscriber may still be
+    // reading it.
     void free(SegmentNumber number) {
         if (auto segment = shared(number); segment != nullptr && segment->number == number) {
             segment->recyclable = false;
@@ -92,7 +94,8 @@ public:
         Base::free(number);
     }
 
-    // Also truncates the retained files to release their unused tails.
+    // Does the work of Base::remove_freed(), and also truncates the files that were moved to the history, to release
+    // the unused space at their ends.
     void remove_freed() {
         std::vector<std::shared_ptr<Segment>> freed;
         {
@@ -127,8 +130,10 @@ public:
         std::uint32_t end_ = 0;
     };
 
-    // Returns the first non-empty segment numbered `from` or higher. A segment enters the history before it leaves the
-    // log, so checking the log first cannot miss one that is being moved.
+    // Returns the first non-empty segment numbered `from` or higher.
+    //
+    // The log is searched before the history, so that a segment that is moving between them is not missed. This works
+    // because a segment is added to the history before it is removed from the log.
     Result<Part> find_part(SegmentNumber from) const {
         Part part;
         if (auto segment = shared(from)) {

@@ -175,8 +175,8 @@ private:
         return last_where([key](const Node* node) { return node->record()->key() < key; }, predecessors);
     }
 
-    // Returns the first node at or after `key`, or null. The loop skips smaller keys that the writer inserted during
-    // the search.
+    // Returns the first node at or after `key`, or null. The writer may insert smaller keys right after the node that
+    // last_below() found, so the loop skips over them.
     Node* lower_bound(Bytes key, Predecessors* predecessors) const noexcept {
         Node* at = last_below(key, predecessors)->next(0);
         while (at != nullptr && at->record()->key() < key) at = at->next(0);

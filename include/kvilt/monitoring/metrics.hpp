@@ -22,7 +22,8 @@ inline constexpr std::array<std::string_view, 4> task_names{"flush", "compaction
 
 /// The size of Metrics::errors, which is indexed by Errc value.
 inline constexpr std::size_t error_codes = [] {
-    // The compiler checks that name_of() handles every code, so a new code is counted here too.
+    // Count the codes that name_of() has a name for. The compiler checks that name_of() handles every Errc, so the
+    // count stays correct when a code is added.
     std::size_t code = 1;
     while (std::string_view(name_of(static_cast<Errc>(code))) != name_of(Errc{})) ++code;
     return code;

@@ -39,14 +39,16 @@ public:
         }
     }
 
-    // The score is -w / log u, which makes a node's chance of winning proportional to its weight w. If all weights are
-    // equal, the random number u alone gives the same order.
+    // The score is -w / log u, where w is the node's weight and u is a pseudorandom number. This makes a node's chance
+    // of winning proportional to its weight. If all weights are equal, the logarithm is skipped, because u alone ranks
+    // the nodes in the same order.
     std::pair<double, std::uint64_t> score(ShardId slot, std::uint32_t node) const noexcept {
         const std::uint64_t score = mix(mix(slot), node);
         return {weighted_ ? capacities_[node] / static_cast<double>(minus_log2(score)) : 0, score};
     }
 
-    // Skips the logarithm for nodes that cannot win because neither their random number nor their capacity is higher.
+    // Returns the node with the highest score. A node can beat the best one so far only if it has a higher random
+    // number or a higher capacity, so the logarithm is not computed for other nodes.
     NodeId best(ShardId slot) const noexcept {
         std::uint32_t best = 0;
         auto most = score(slot, 0);

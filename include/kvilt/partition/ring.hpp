@@ -28,8 +28,8 @@ public:
     std::size_t size() const noexcept { return node_.size(); }
     NodeId node(std::size_t point) const noexcept { return NodeId{node_[point]}; }
 
-    // Returns the first point at or after `hash`, wrapping around. The top bits of the hash select a bucket, and
-    // buckets hold less than one point on average.
+    // Returns the first point at or after `hash`, wrapping around. The search starts at the bucket selected by the top
+    // bits of the hash. It is short, because a bucket holds less than one point on average.
     std::size_t find(std::uint64_t hash) const noexcept {
         std::size_t point = first_[hash >> bucket_shift_];
         while (at_[point] < hash) ++point;

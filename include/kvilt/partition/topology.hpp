@@ -22,12 +22,15 @@ public:
     const NodeList& nodes() const noexcept { return nodes_; }
     std::size_t count() const noexcept { return nodes_.size(); }
 
-    // Reorders `order`, which lists every node once, so that the replicas at its front span sites and racks. The first
-    // node stays in place. Each further replica is the earliest candidate at an unused site, or failing that in an
-    // unused rack, or failing that at the least used location. The remaining nodes keep their relative order.
+    // Reorders `order`, which lists every node once, so that the replicas at its front span sites and racks.
+    //
+    // The first node stays in place. Each further replica is the earliest node at a site that has no replica yet. If
+    // there is no such site, a rack without a replica is chosen, and as a last resort the location with the fewest
+    // replicas. The remaining nodes keep their relative order.
     KVILT_DECL void spread_over_racks(std::vector<NodeId>& order) const;
 
-    // Fills `order` with the owner and then the following node numbers, wrapping around, and spreads the replicas.
+    // Fills `order` with the owner and then the following node numbers, wrapping around. It then reorders them so that
+    // the replicas span sites and racks.
     void owner_and_successors(NodeId owner, std::vector<NodeId>& order) const {
         order.clear();
         const auto count = static_cast<std::uint32_t>(nodes_.size());

@@ -13,7 +13,7 @@ struct WritePlan {
     std::size_t needed = 1;
     /// Whether to read the newest version from `versions_needed` replicas before stamping the write.
     bool version_first = false;
-    /// The number of replicas that must answer that preliminary read.
+    /// The number of replicas that must answer the read that precedes the write if `version_first` is set.
     std::size_t versions_needed = 0;
     /// Whether a fallback node can stand in for an unreachable replica and count toward `needed` (a sloppy quorum).
     bool uses_fallback_nodes = false;

@@ -11,9 +11,9 @@ namespace kvilt {
 
 /// Determines when replication::LeaderFollower acknowledges a write.
 enum class Ack : std::uint8_t {
-    async,    ///< As soon as the leader has it. A failover can lose the most recent acknowledged writes.
-    majority, ///< Once a majority of the replicas has it, which guarantees that every future leader has it too.
-    all,      ///< Once every replica has it. Writes fail while any replica is down.
+    async,    ///< As soon as the leader has the write. A failover can lose recently acknowledged writes.
+    majority, ///< Once a majority of the replicas has the write, so that every future leader will have it too.
+    all,      ///< Once every replica has the write. Writes fail while any replica is down.
 };
 
 } // namespace kvilt
@@ -47,7 +47,7 @@ struct LeaderFollower {
         /// more than this many writes catches up without a full scan. A higher value uses more memory.
         std::size_t recent_writes_max = 256;
 
-        /// The maximum number of bytes that the leader sends to catch a follower up from its recent writes. A higher
+        /// The maximum number of bytes of recent writes that the leader sends to bring a follower up to date. A higher
         /// value avoids more full scans, but allows larger catch-up messages.
         std::size_t recent_bytes_max = 4_MiB;
 
@@ -74,7 +74,8 @@ struct LeaderFollower {
     static constexpr std::size_t replication_factor = N;
     /// The number of replicas that form a majority.
     static constexpr std::size_t majority = N / 2 + 1;
-    /// Whether every node votes in elections. Two replicas alone could not elect a leader after one of them failed.
+    /// Whether every node of the ring votes in elections, rather than only the replicas. This is needed with two
+    /// replicas, because the survivor of a failure would not be a majority on its own.
     static constexpr bool all_nodes_vote = N < 3;
 
     /// Whether level `L` is supported. The only unsupported combination is `linearizable` with `Ack::async`.

@@ -161,7 +161,7 @@ namespace kvilt::unsafe {
 /// exits.
 template <class Replication>
 struct volatile_replicas : Replication {
-    /// The capabilities of `Replication`, plus the marker that disables the check.
+    /// The capabilities of `Replication`, plus a marker that waives the requirement for a durable, synced log.
     static constexpr Capabilities provides = Replication::provides | Capabilities{Capability::volatile_replicas};
 };
 

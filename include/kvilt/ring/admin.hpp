@@ -356,8 +356,8 @@ public:
     /// Removes a node that is permanently down, and re-replicates its shards from the surviving replicas.
     ///
     /// If other nodes are also lost, nothing is copied yet and MoveReport::remaining is nonzero. The missing replicas
-    /// are created when you remove the last of the lost nodes. If you call replace() on that last node instead, follow
-    /// it with continue_moves().
+    /// are created when you remove the last of the lost nodes. If you replace() the last lost node instead of removing
+    /// it, call continue_moves() afterwards to create them.
     ///
     /// @param node The node to remove. If it is still running, use leave() instead.
     /// @param progress An optional callback, invoked after each batch of shards.
@@ -549,8 +549,9 @@ private:
         return delivered;
     }
 
-    // Reconciles two nodes, retrying once. The first attempt can fail because a node is damaged, in which case we
-    // rebuild it, or because a node is in an old fence epoch, which it discovers only when a request is rejected.
+    // Reconciles two nodes, retrying once. The retry covers two kinds of failure. If a node is damaged, it is rebuilt
+    // before the retry. If a node is still in an old fence epoch, the rejection of its first request tells it about the
+    // new epoch.
     Result<void> exchange(NodeId a, NodeId b, RepairReport& report) {
         for (int attempt = 0;; ++attempt) {
             Result<void> result;

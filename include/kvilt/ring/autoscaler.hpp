@@ -62,8 +62,8 @@ public:
     }
 
 private:
-    // A node leaves only if the others would then run at no more than this fraction of their limit. This hysteresis
-    // keeps the node count from oscillating.
+    // A node is removed only if the remaining nodes would then run at no more than this fraction of
+    // `requests_per_second_per_node`. This hysteresis keeps the node count from oscillating.
     static constexpr double shrunk_load_max = 0.75;
 
     std::size_t nodes_needed(double requests_per_second, double load_max, std::size_t limit) const noexcept {

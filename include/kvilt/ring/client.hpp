@@ -115,7 +115,8 @@ struct ClientBackend {
 
     std::shared_ptr<void>& collections_in_use() const { return requests.ring()->collections_in_use(); }
 
-    // Generic code dereferences the backend, because a store holds a pointer to it. A client holds it by value.
+    // Lets this object be used like a pointer. Generic code dereferences the backend because stores hold theirs by
+    // pointer, whereas a client holds its backend by value.
     const ClientBackend& operator*() const noexcept { return *this; }
 
     Requests requests;

@@ -12,7 +12,7 @@ namespace kvilt {
 /// The estimated traffic of one shard since sampling began.
 struct ShardLoad {
     std::uint64_t requests = 0; ///< The number of puts, erases and gets.
-    std::uint64_t bytes = 0;    ///< The total size of their keys and values, in bytes.
+    std::uint64_t bytes = 0;    ///< The total size of the keys and values in these requests, in bytes.
 };
 
 /// A key that receives a large share of the requests.

@@ -20,11 +20,11 @@ struct NodeStatus {
     bool is_up = false;                  ///< Whether the node is running.
     std::optional<Error> down_reason{};  ///< The error that prevented the node from starting, if any.
     std::uint64_t shards = 0;            ///< The number of shards that the node holds a replica of.
-    std::uint64_t memtable_keys = 0;     ///< The number of keys in its memtables, including tombstones.
+    std::uint64_t memtable_keys = 0;     ///< The number of keys in the node's memtables, including tombstones.
     std::uint64_t disk_bytes = 0;        ///< The disk space that the node uses, in bytes.
     std::uint64_t memory_bytes = 0;      ///< The memory that the node uses, in bytes.
     std::uint64_t hints = 0;             ///< The number of hints stored for other nodes.
-    std::uint64_t hint_bytes = 0;        ///< The total size of those hints, in bytes.
+    std::uint64_t hint_bytes = 0;        ///< The total size of the stored hints, in bytes.
     std::uint64_t hints_dropped = 0;     ///< Hints rejected because `hint_bytes_max` was reached.
     std::uint64_t superseded_writes = 0; ///< Writes discarded because a newer version was already stored.
     std::uint64_t corruption_errors = 0; ///< Requests that encountered corrupt data.

@@ -141,7 +141,7 @@ private:
                   "and either replication::Quorum or LeaderFollower<N> with N >= 3 and without Ack::async.");
     static constexpr bool splits = cluster::shards_can_split<Ring>;
     static constexpr std::size_t exchanges_max = 16; // per step
-    static constexpr double requests_min = 3'000;    // the load meter samples about 50 of these
+    static constexpr double requests_min = 3'000;    // the fewest requests to act on; yields about 50 samples
     // A shard is too hot if it gets more than this fraction of an average node's requests. Shards below this threshold
     // can be spread almost evenly over the nodes.
     static constexpr double hot_share = 0.25;
@@ -213,8 +213,8 @@ private:
 
     // ---- Splitting by size
 
-    // Appends split points for oversized shards to `keys`. Each time the ring grows by a quarter, all shards are
-    // measured again, a few per step.
+    // Appends split points for oversized shards to `keys`. Whenever the ring's data has grown by a quarter, a new round
+    // of measuring all shards begins. Each call measures only a few shards.
     Result<void> find_large(std::vector<std::string>& keys) {
         if (options_.bytes_per_shard == 0) return {};
         if (unread_ == 0) {

@@ -59,7 +59,7 @@ struct Problem {
 /// The result of ClusterAdmin::repair().
 struct RepairReport {
     std::uint64_t hints_delivered = 0; ///< Hints delivered to the nodes that they were stored for.
-    std::uint64_t exchanges = 0;       ///< Node pairs compared. In a ring with leaders, followers repaired.
+    std::uint64_t exchanges = 0;       ///< Node pairs compared or, in a ring with leaders, followers repaired.
     std::uint64_t cells = 0;           ///< Entries copied to replicas that were missing them.
     std::uint64_t bytes = 0;           ///< Bytes sent between nodes.
     std::uint64_t purged_keys = 0;     ///< Keys whose tombstone was removed or whose vector clock was pruned.

@@ -57,7 +57,7 @@ struct RingPutOptionsOf<Conflict> {
     using type = typename Conflict::PutOptions;
 };
 
-// Converts between put options and erase options, because a backend must accept either for both operations.
+// Converts put options to erase options, or the reverse. A backend must accept both types for both puts and erases.
 template <class Wanted, class Given>
 decltype(auto) as_ring_options(const Given& options) {
     if constexpr (std::is_same_v<Wanted, Given>)

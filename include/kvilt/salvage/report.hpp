@@ -25,7 +25,8 @@ struct SalvageLoss {
         commits,
         /// Part of a commit that spanned several shards. The readable parts were copied.
         partial_commit,
-        /// The list of live files. Every file found was copied, so erased keys may have reappeared.
+        /// The list of live files. Without it, salvage() copied every file that it found, including obsolete ones, so
+        /// erased keys may have reappeared.
         manifest,
         /// The names and types of the maps and tables. See SalvageOptions::older_copy.
         catalogue,

@@ -70,7 +70,8 @@ struct Shape {
     std::uint32_t runs_last = 1;
     std::uint64_t level_bytes_base = 512_MiB; // the size limit of level 1 if it is a single run
 
-    // Every flush adds a run to level 0. With a limit of one run, every flush would rewrite level 1.
+    // Level 0 always allows at least this many runs. Every flush adds a run to level 0, so a limit of one run would
+    // make every flush trigger a rewrite of level 1.
     static constexpr std::uint32_t level0_runs_min = 3;
 
     KVILT_DECL std::uint32_t runs_max(std::uint32_t level, std::uint32_t last) const noexcept;
@@ -95,7 +96,7 @@ struct CompactionPlan {
     std::vector<std::size_t> inputs{};  // indexes of files in the version, ascending
     std::uint32_t level = 0;            // output level
     std::optional<std::uint64_t> run{}; // the existing run that receives the output; if empty, the output is a new run
-    bool rewrite = false;               // also rewrite files that overlap no other input, if that drops records
+    bool rewrite = false;               // rewrite even non-overlapping inputs if doing so drops records
 };
 
 // Chooses compactions without modifying anything. `files` must be sorted by run_order().
@@ -110,15 +111,19 @@ public:
     // tried first, because expired records can be dropped completely there.
     KVILT_DECL std::optional<CompactionPlan> pick_expired(Deadline now) const;
 
-    // Plans to merge adjacent files of a run that are each smaller than `small_bytes`. When keys are written in
-    // ascending order, no other compaction would ever touch them. Does nothing while the store has only a few files.
+    // Plans to merge adjacent files of a run that are each smaller than `small_bytes`. This is needed when keys are
+    // written in ascending order, because such files never overlap and no other compaction would merge them. Returns
+    // nothing while the store has only a few files.
     KVILT_DECL std::optional<CompactionPlan> pick_small_files(std::uint64_t small_bytes) const;
 
     // Plans to merge all files into one run, at the first level that is large enough to hold it.
     KVILT_DECL std::optional<CompactionPlan> pick_everything() const;
 
-    // Plans a read-triggered compaction. Each of the `reads` lookups searched every run, and each extra run that it
-    // searched adds one entry to a rewrite budget. The plan merges as many of the upper levels as the budget covers.
+    // Plans a read-triggered compaction, given that `reads` lookups have each searched every run.
+    //
+    // Merging n runs into one would have saved each of those lookups n - 1 searches. A merge counts as worthwhile if it
+    // would have saved at least one search for each entry that it rewrites. The plan merges as many of the upper levels
+    // as is worthwhile.
     KVILT_DECL std::optional<CompactionPlan> pick_for_reads(std::uint64_t reads) const;
 
     // Returns the compaction debt: the bytes in excess of each level's run limit or size limit. Data that a compaction
@@ -136,9 +141,11 @@ private:
 
     std::uint32_t last() const noexcept { return level_count_ == 0 ? 0 : level_count_ - 1; }
 
-    // Returns the longest sequence of small files starting at `begin` that is worth merging, or an empty list. Unless
-    // the sequence is tiny, no file may hold more than half of its bytes. This ensures that each byte is rewritten only
-    // a logarithmic number of times.
+    // Returns the longest sequence of small files starting at `begin` that is worth merging, or an empty list.
+    //
+    // A sequence larger than 1 MiB qualifies only if no single file makes up more than half of it. Each merge then at
+    // least doubles the size of the file that a byte is in, so the byte is rewritten only a logarithmic number of
+    // times.
     KVILT_DECL std::vector<std::size_t> small_files_from(std::size_t begin, std::size_t end,
                                                          std::uint64_t small_bytes) const;
 

@@ -33,7 +33,8 @@ struct TableFile {
 
     /// A summary of when the file's records expire. It is stored in the manifest, not in the file.
     FileDeadlines deadlines{};
-    /// Range tombstones up to this sequence number are known not to cover any record in the file. Not persisted.
+    /// The range tombstones with sequence numbers up to this one are known not to cover any record in the file. This
+    /// field is not persisted.
     Sequence erased_until = 0;
 
     /// Compares all fields.

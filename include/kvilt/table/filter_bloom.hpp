@@ -37,8 +37,8 @@ struct Bloom {
     /// The maximum number of probes in a valid filter.
     static constexpr std::uint32_t probes_max = 30;
 
-    /// The number of bits set for each key. This is slightly below `bits_per_key * ln 2`, the optimum for an unblocked
-    /// filter.
+    /// The number of bits set for each key. This is slightly below `bits_per_key * ln 2`, which would be the optimum
+    /// for a classic Bloom filter without blocks.
     static constexpr std::uint32_t probes =
         static_cast<std::uint32_t>(std::clamp<std::size_t>(bits_per_key * 6 / 10, 1, probes_max));
 

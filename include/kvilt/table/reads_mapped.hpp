@@ -32,9 +32,11 @@ private:
     std::unique_ptr<std::atomic<std::uint64_t>[]> words_;
 };
 
-// Reads blocks in place from a mapping. Each block is verified on first use, and one bit per block records that.
-// Because a locator points straight at an entry without identifying its block, there is also one bit per page, which is
-// set once every block that overlaps the page has been verified. Thread-safe once prepare() has returned.
+// Reads blocks in place from a mapping. Thread-safe once prepare() has returned.
+//
+// Each block is verified on first use, and a bitmap records which blocks have been verified. A second bitmap serves
+// lookups through filter::Locator, which know the address of an entry but not its block. That bitmap has one bit per
+// page, which is set once every block that overlaps the page has been verified.
 class MappedBlocks {
 public:
     struct Pin {};
@@ -79,8 +81,9 @@ public:
         prefetch_lines(data_ + address, 3); // enough for most entries
     }
 
-    // Asks the kernel to read the blocks [first, last) ahead of a cursor. A request costs as much as tens of cursor
-    // steps, so after many useless requests in a row, only one call in `read_ahead_one_in` issues a request.
+    // Asks the kernel to read the blocks [first, last) ahead of a cursor. Such a request costs as much as tens of
+    // cursor steps, and is useless if the blocks are already in memory. After many useless requests in a row, only one
+    // in every `read_ahead_one_in` calls makes a request.
     KVILT_DECL void read_ahead(const FileParts& parts, std::size_t first, std::size_t last) const noexcept;
 
     // Prefetches the key heads, which a search within the block reads first.
@@ -107,7 +110,7 @@ public:
 
 private:
     static constexpr std::size_t page_bytes = 4096;
-    static constexpr unsigned read_ahead_one_in = 16; // a power of two, because the counter wraps around
+    static constexpr unsigned read_ahead_one_in = 16; // must be a power of two, because useless_read_aheads_ wraps
 
     BlockView view(const FileParts& parts, std::size_t block) const noexcept {
         const BlockPlace place = parts.index.place(block);
@@ -132,7 +135,7 @@ private:
             return std::unexpected(std::move(trailer).error());
         }
         const BlockView view(bytes.substr(0, bytes.size() - BlockTrailer::bytes), trailer->count, trailer->skip);
-        if (checked_blocks_.test(block)) return view; // a matching checksum proves that the body is unchanged
+        if (checked_blocks_.test(block)) return view; // the body was validated earlier and its checksum still matches
         if (const char* why = view.body_defect()) return parts.damaged(parts.index.place(block).offset, why);
         checked_blocks_.set(block);
         return view;
@@ -140,8 +143,8 @@ private:
 
     KVILT_DECL Result<void> check(const FileParts& parts, std::size_t block) const;
 
-    // Verifies the block that contains `address`. Other blocks on the page are left alone, because they may extend into
-    // pages that are not in memory.
+    // Verifies the block that contains `address`. Other blocks that share its page are not verified, because they may
+    // extend into pages that would have to be read from disk.
     KVILT_DECL Result<void> check_at(const FileParts& parts, std::uint64_t address) const;
 
     std::unique_ptr<Mapping> mapping_;

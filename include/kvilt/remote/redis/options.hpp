@@ -15,9 +15,9 @@ namespace kvilt::remote::redis {
 /// Determines how the client confirms that a new connection leads to the same Redis deployment as before. It never
 /// sends a key to a server that fails the check.
 enum class IdentityCheck : std::uint8_t {
-    /// A cluster node must know at least one node that the client knows. A standalone server must be the same process
-    /// as before, a promoted replica of that process, or a new process with the same data directory. The check for a
-    /// standalone server requires permission to run `INFO`.
+    /// Accepts a cluster node if it knows at least one of the nodes that the client knows. Accepts a standalone server
+    /// if it is the same process as before, a promoted replica of that process, or a new process with the same data
+    /// directory. Checking a standalone server requires permission to run `INFO`.
     standard,
 
     /// Like `standard`, but a standalone server that has restarted is rejected until the store is reopened. Use this

@@ -49,7 +49,7 @@ public:
     bool empty() const noexcept { return writes_.empty(); }
 
     /// @cond
-    // The store's view of the batch.
+    // The members below are used by the store to apply the batch.
     struct Write {
         std::string key{};
         std::string value{};
@@ -58,7 +58,8 @@ public:
     };
     const std::string& tag() const noexcept { return tag_; }
     const std::vector<Write>& writes() const noexcept { return writes_; }
-    static Result<void> check_rows(const void*) { return {}; } // the keys of maps and tables never start with a brace
+    // There is nothing to check. Every key in this batch starts with a brace, so none can belong to a map or table.
+    static Result<void> check_rows(const void*) { return {}; }
     /// @endcond
 
 private:
