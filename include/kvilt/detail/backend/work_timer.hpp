@@ -10,9 +10,9 @@ namespace kvilt::detail {
 
 using LeaseClock = std::chrono::steady_clock;
 
-// Measures elapsed time, minus the length of every write gate lease that expired in the meantime, in any store. The
-// function being timed may have been waiting for a thread that such a lease was blocking. If that wait counted as work,
-// successive leases would grow exponentially.
+// Measures elapsed time, minus the length of every write gate lease that expired in the meantime, in any store. Leases
+// are subtracted because the timed function may have spent that time waiting for a writer that the lease was blocking.
+// The next lease is a multiple of the measured time, so counting the wait would make leases grow exponentially.
 class WorkTimer {
 public:
     LeaseClock::duration elapsed() const noexcept { return std::max(now() - begin_, LeaseClock::duration::zero()); }

@@ -21,7 +21,8 @@ namespace kvilt::cluster {
 // The location of each node within a backup.
 struct BackupPlaces {
     std::vector<std::string> directories{}; // each ends with a slash
-    // The members file, if the membership has ever changed. It places every node under the store's directory.
+    // The name and contents of the members file, which exists only if the ring's membership has ever changed. The file
+    // puts the directory of every node under the store's directory.
     std::string members_name{};
     std::string members{};
 
@@ -85,9 +86,9 @@ inline NodeId node_of(Bytes path) {
     return node;
 }
 
-// Returns, for each backup of one store, the numbers of the nodes that it lacks. The sets are empty unless the store is
-// a ring. A backup without a member table comes from a ring whose membership has never changed, so its members are the
-// nodes that occur in any such backup.
+// For each of a store's backups, returns the numbers of the nodes that are missing from that backup. The sets are empty
+// unless the store is a ring. A backup has no member table if the ring's membership had never changed. In that case,
+// the expected nodes are all those that occur in any backup without a member table.
 inline Result<std::vector<std::set<std::uint32_t>>>
 missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::Place*>& backups) {
     std::vector<std::optional<MemberTable>> tables;

@@ -104,7 +104,8 @@ private:
         return a.name.empty() ? is_anonymous(a) && b.name.empty() && a.shape == b.shape : a.name == b.name;
     }
 
-    // If a type occurs more than once, as in variant<int, int>, it matches only if none of its positions has changed.
+    // Returns the new position of old alternative `n`, or `lost`. A type that occurs more than once, as in variant<int,
+    // int>, is matched only if all of its occurrences have kept their positions.
     std::size_t by_identity(std::size_t n) const {
         const auto places_in = [&](std::span<const Alternative> list) {
             std::vector<std::size_t> places;
@@ -135,7 +136,8 @@ private:
             if (found != lost) return ambiguous;
             found = place;
         }
-        // Reject a candidate that has both moved and changed, because it cannot be told apart from a new alternative.
+        // If the candidate differs from the old alternative in both position and schema, it could just as well be a
+        // newly added alternative, so reject it.
         return found == n || is_unchanged(n, found) ? found : lost;
     }
 
@@ -170,8 +172,8 @@ private:
         return are_versions_of_one_name(a.substr(first_a.size() + 1), b.substr(first_b.size() + 1));
     }
 
-    // Whether `shape` has every field name that `of` has, at any depth. If `of` has no fields, the two schemas only
-    // need to be of the same kind.
+    // Whether every field name in the schema `of`, at any depth, also occurs in the schema `shape`. If `of` has no
+    // fields, returns whether the two schemas are of the same kind.
     static bool has_all_fields(std::string_view shape, std::string_view of) {
         const std::vector<std::string_view> wanted = fields_of(of);
         if (wanted.empty()) return shape.substr(0, 1) == of.substr(0, 1);

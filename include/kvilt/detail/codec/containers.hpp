@@ -13,8 +13,8 @@ concept Container = std::default_initializable<T> && !BytesLike<T> && requires(T
     container.clear();
 };
 
-// A struct may contain itself through a container. A container of class types therefore does not check here whether its
-// elements can be stored, because the concept would depend on itself. shape() checks it later.
+// Whether T may be the element type of a container. For class types, this does not check that T can be stored: a struct
+// may contain itself through a container, and the concept would then depend on itself. shape() makes that check later.
 template <class T>
 concept ElementOfValue = std::default_initializable<T> && ((std::is_class_v<T> && !BytesLike<T>) || PartOfValue<T>);
 

@@ -115,8 +115,9 @@ struct CheckedInteger {
     Fit fit;
 };
 
-// The parameter type for a braced key argument, as in get({1, 300}), from which C++ cannot deduce a type. The
-// constructors of std::pair and std::tuple would silently wrap the integer around and find the wrong key.
+// The parameter type for a braced key argument such as get({1, 300}), whose type C++ cannot deduce. The key type itself
+// is not used, because the constructors of std::pair and std::tuple would silently wrap an out-of-range integer around,
+// and the lookup would find the wrong key.
 template <class T>
 struct BracedKeyOf {
     using type = T;

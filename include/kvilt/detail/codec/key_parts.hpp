@@ -220,8 +220,9 @@ concept StructOfKeyParts = StructWithMembers<T> && !BytesLike<T> && decltype(wit
                                return std::bool_constant<(decltype(is_part_of_key(members))::value && ...)>{};
                            }))::value;
 
-// A struct that could be encoded either field by field or through its conversion to Bytes. The conversion may drop
-// fields and make distinct keys equal, but it is what kvilt 0.6 stored, so the user has to choose.
+// Matches a struct that could be encoded as a key in two ways: field by field, or through its conversion to Bytes. The
+// user has to choose, because neither is a safe default. The conversion may drop fields and so make distinct keys
+// equal, whereas encoding the fields would not match the keys that kvilt 0.6 stored.
 template <class T>
 concept AmbiguousKey =
     BytesLike<T> && StructWithMembers<T> && decltype(with_members<T>([](auto... members) {

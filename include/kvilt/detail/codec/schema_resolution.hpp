@@ -34,7 +34,8 @@ public:
     bool drops_fields() const noexcept { return drops_fields_; }
 
 private:
-    // Recursive types stop at the first pair of structs that repeats, so only a malicious schema reaches this limit.
+    // The maximum nesting depth. Only a malicious schema reaches it, because resolving a recursive type stops as soon
+    // as the same pair of structs comes up again.
     static constexpr std::size_t levels_max = 1'000;
 
     Position part(const SchemaPart& from, const SchemaPart& to) {
@@ -205,7 +206,8 @@ private:
 
     // ---- structs
 
-    // A recursive type comes back here with the same pair of structs, and reuses their step.
+    // Resolves a pair of structs. In a recursive type the same pair is reached again, in which case the step that was
+    // created for it the first time is reused.
     Position structure(const SchemaPart& from, const SchemaPart& to) {
         const auto [known, is_new] =
             structs_.try_emplace({from.type, to.type, in_key_}, static_cast<std::uint32_t>(steps_.size()));

@@ -25,7 +25,8 @@ struct SchemaPart {
     const SchemaNode* type;
 
     // Returns the size of the shortest encoding, which is 0 only for a type with a single possible value. A back
-    // reference ("^") counts as 1 byte, because the struct that it refers to contains a container.
+    // reference ("^") counts as 1 byte. That is a safe minimum, because a recursive struct always includes a container,
+    // and a container takes at least one byte.
     std::uint64_t bytes_min() const noexcept;
 };
 
@@ -88,7 +89,8 @@ public:
                 node->defaults = std::move(*next++);
     }
 
-    // For a tree that is only compared with others, and whose translation is never run.
+    // Gives every field an empty default. This is enough if the tree is only compared with other trees and is never
+    // used to translate a value.
     void set_empty_defaults() {
         for (const auto& node : nodes_) node->defaults.resize(node->parts.size());
     }

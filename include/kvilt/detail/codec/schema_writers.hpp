@@ -19,8 +19,9 @@ struct OpenStruct {
 template <class T>
 inline constexpr char type_mark = 0;
 
-// With -fsanitize=undefined, g++ 12 assumes that two variables may both be at address 0. At compile time it can then
-// prove that two addresses are equal, but not that they differ.
+// Returns a == b, working around g++ 12. With -fsanitize=undefined, that compiler assumes that two variables may both
+// be at address 0, so it cannot prove at compile time that two addresses differ. It can still prove that they are
+// equal, so a comparison that is not a constant counts as false.
 constexpr bool is_same_mark(const char* a, const char* b) noexcept {
 #ifndef __clang__
     if consteval {
@@ -78,7 +79,7 @@ public:
     }
 
     constexpr std::uint32_t value() const noexcept { return fold(hash_); }
-    // The hash without the input from append_name(), which is what kvilt 0.6 stored.
+    // Returns the hash as kvilt 0.6 computed it, which ignores the text passed to append_name().
     constexpr std::uint32_t unnamed_value() const noexcept { return fold(unnamed_); }
 
 private:
@@ -95,7 +96,8 @@ private:
     std::uint64_t unnamed_ = offset_basis;
 };
 
-// The appends are kept out of line: a schema needs several per field, and only open() and error paths build one.
+// Builds the text of a schema. The append functions are not inlined, because every field needs several calls, and speed
+// does not matter: only open() and error paths build the text.
 struct SchemaText : SchemaWriter {
     std::string text{};
 

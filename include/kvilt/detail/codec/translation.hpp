@@ -60,7 +60,8 @@ public:
 private:
     using Step = TranslationStep;
 
-    // Bounds the stack depth. Values within value_levels_max stay below it, unless each level nests dozens of types.
+    // Limits the recursion depth of run(). A value nested at most value_levels_max deep does not reach this limit,
+    // unless each of its levels contains dozens of nested types.
     static constexpr std::size_t calls_max = 1'024;
 
     bool run(std::uint32_t at, coding::Reader& from, std::string& to, std::size_t calls) const {

@@ -79,7 +79,8 @@ template <template <class...> class Template, class... Arguments>
 struct TemplateArguments<Template<Arguments...>> {
     static constexpr void visit_names([[maybe_unused]] auto& visit) {
         using T = Template<Arguments...>;
-        // A nested variant names its own alternatives, and may gain more of them.
+        // Skip the arguments of a nested variant. Its own schema names its alternatives, and adding one later must not
+        // change the name of the enclosing type.
         if constexpr (!is_standard_type<T> || unqualified_name<T>() != "variant")
             (visit_argument<std::remove_cv_t<Arguments>>(visit), ...);
     }

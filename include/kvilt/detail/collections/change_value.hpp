@@ -88,7 +88,8 @@ template <class S, class Options>
         return backend.write(key, row, Always(), options);
     } else {
         if constexpr (S::template has<Capability::expires>)
-            if (!options.has_deadline()) options.expires_in = std::chrono::microseconds::max(); // a put removes the TTL
+            // A put without a TTL must remove the row's current TTL, so pass an infinite one.
+            if (!options.has_deadline()) options.expires_in = std::chrono::microseconds::max();
         for (;;) {
             KVILT_TRY_ASSIGN(stored, read_replaced(backend, collection, current, key));
             KVILT_TRY_ASSIGN(row, current.keep_unknown_fields(std::string(plain), stored));
@@ -98,8 +99,8 @@ template <class S, class Options>
     }
 }
 
-// Writes a value to a store of type S. This is a blind write unless existing rows may have fields that Value lacks.
-// Redis cannot tell us that another process has added a field, so on Redis the stored row is always checked.
+// Writes a value to a store of type S. The stored row is read first only if it may have fields that Value lacks. On
+// Redis it is always checked, because we would not notice if another process had added a field.
 template <class S, class Value, class Options>
 typename StoreTraits<S>::WriteResult put_value(BackendOf<S>& backend, const Collection& collection,
                                                const Definition& current, Bytes key, const Value& value,

@@ -54,8 +54,9 @@ class SchemaHistory;
 // Keeps a collection registered as in use until the last copy is destroyed.
 using CollectionUse = std::shared_ptr<const void>;
 
-// Returns a copy of `stored` with the changes that must be recorded before `program` may write, except for new indexes.
-// Fails with Errc::incompatible if the program predates a migration that has been applied.
+// Returns a copy of `stored`, updated with everything that the catalogue must record before `program` may write. New
+// indexes are not added here. Fails with Errc::incompatible if the program is older than a migration that has already
+// been applied.
 KVILT_DECL Result<CatalogueEntry> declare(const CatalogueEntry& stored, const Declaration& program);
 
 // An index that the program does not declare but still has to maintain.
@@ -76,7 +77,8 @@ struct Definition {
     bool is_tagged = false;
     bool has_unknown_fields = false;
     std::shared_ptr<CollectionsInUse> in_use{}; // owns fence.newest
-    // A batch shares ownership of the fence, so this keeps the collection in use for as long as the batch exists.
+    // Keeps the collection registered as in use. A batch shares ownership of this Definition through the fence, so the
+    // registration lasts for as long as the batch exists.
     CollectionUse use{};
 
     KVILT_DECL static std::shared_ptr<Definition> of(const Catalogue& catalogue, const StoredEntry& stored,
@@ -174,7 +176,8 @@ public:
         }
     }
 
-    // Returns the definition for a batched write, which cannot read the row that it replaces.
+    // Returns the definition to use for a write that is added to a batch. Unlike other writes, such a write cannot read
+    // the row that it replaces.
     KVILT_DECL Result<const Definition*> for_batch(Batch& batch, Kind kind) const;
 
     // Rereads the catalogue entry. Fails with Errc::not_found if the collection was dropped.
@@ -197,8 +200,9 @@ private:
     std::vector<CatalogueIndex> indexes_{};
     std::vector<std::string> index_prefixes_{};
     bool tagged_;
-    bool unrecorded_ = false;                     // open() could not record the program's schema
-    std::uint64_t plain_tag_ = ~std::uint64_t{0}; // matches no tag if the program has migrations
+    bool unrecorded_ = false; // open() could not record the program's schema
+    // The tag of rows that can be decoded without an upgrade. If the program has migrations, it matches no tag.
+    std::uint64_t plain_tag_ = ~std::uint64_t{0};
     CollectionUse use_;
     mutable std::atomic<const Definition*> current_{nullptr};
     mutable std::mutex mutex_{};
@@ -232,7 +236,9 @@ Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const C
                          if (collection.is_plain(bytes)) [[likely]]
                              value.emplace(decode_value<Value>(bytes));
                          else
-                             stored = bytes; // upgrade later: a migration function may be slow or call the store
+                             // Copy the row and upgrade it after the read, because a migration function may be slow or
+                             // call the store.
+                             stored = bytes;
                      }));
     if (!present) return std::optional<Value>();
     if (!value) value.emplace(decode_row<Value>(collection, stored));

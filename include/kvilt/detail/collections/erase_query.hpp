@@ -67,7 +67,7 @@ private:
     // Writes a single range tombstone if possible. Otherwise calls erase_one(selected, key, value, options) per entry.
     template <bool indexed, class Query, class EraseOne>
     Result<void> erase_selected(const Query& query, const WriteOptions& options, EraseOne erase_one) const {
-        // A range tombstone would also cover entries written after the snapshot.
+        // Reject a query on a snapshot, because a range tombstone would also erase entries written after the snapshot.
         if constexpr (is_snapshot<typename decltype(query.source_)::Store>)
             return failure(Errc::invalid_argument, "erase",
                            "the query reads from a snapshot, but erase() removes current entries: pass a query on the "
@@ -95,7 +95,8 @@ private:
             });
     }
 
-    // An index query may come from another version of the table and use an index that this version does not declare.
+    // Whether a query that starts at the key `first` reads this collection's rows or one of its declared indexes. It
+    // may not, if the query was built from another version of the table that declares other indexes.
     bool is_declared(Bytes first) const {
         for (const std::string& index : collection_.index_prefixes())
             if (first.starts_with(index)) return true;

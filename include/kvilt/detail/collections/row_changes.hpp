@@ -39,7 +39,7 @@ Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visi
         std::optional<Value> value;
         if (record.kind() == Kind::put) {
             KVILT_TRY(rows.collection->recognize(record.value()));
-            if (!rows.collection->knows(record.value())) // kvilt 0.6.0 discarded old schemas
+            if (!rows.collection->knows(record.value())) // possible because kvilt 0.6.0 discarded old schemas
                 return failure(Errc::gap, "visit changes",
                                "the catalogue no longer lists this row's type: copy the store again");
             KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*rows.collection, record.value()));

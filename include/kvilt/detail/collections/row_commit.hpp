@@ -35,8 +35,8 @@ public:
     }
     const std::string& stored() const noexcept { return stored_.value; }
 
-    // Sets the deadline for all later puts. It comes from the TTL in `options`, if there is one. Otherwise, if `stays`
-    // is true, the row keeps its current deadline.
+    // Sets the deadline for all later puts. If `options` has a TTL, the deadline is computed from that TTL. Without a
+    // TTL, the row keeps its current deadline if `stays` is true, and never expires if `stays` is false.
     template <class Options>
     Result<void> choose_deadline([[maybe_unused]] const Options& options, [[maybe_unused]] bool stays) {
         if constexpr (expires) {
@@ -70,7 +70,7 @@ public:
             detail::StoredValue row;
             KVILT_TRY_ASSIGN(taken, detail::read_stored(backend_, after.key, {}, row));
             if (taken && row.value != after.value) return unique_violation(table, index, row.value);
-            // Another writer may claim or release this key before we commit.
+            // Make the commit conditional on this key, because another writer may claim or release it in the meantime.
             expect(after.key, taken ? std::optional<Bytes>(after.value) : std::nullopt);
             if (taken && !moves_deadline()) return {};
         }
@@ -85,7 +85,8 @@ public:
     }
 
 private:
-    // While a unique index is being built, the row may not have an entry yet, and a duplicate row may hold its key.
+    // Erases a row's entry from one index. While a unique index is being built, the row may not have an entry yet, and
+    // the index key may belong to another row with the same value. That row's entry must not be erased.
     Result<void> erase_entry(const CatalogueIndex& index, const IndexEntry& entry) {
         if (index.unique && index.state == IndexState::building) {
             detail::StoredValue row;

@@ -37,7 +37,7 @@ public:
     Rows(Rows&&) = default;
     Rows& operator=(const Rows&) = default;
     Rows& operator=(Rows&&) = default;
-    // Not inlined, or every t.in(map) would expand to four shared_ptr releases.
+    // Not inlined, because it releases four shared_ptrs, and that code would be repeated for every t.in(map).
     [[gnu::noinline]] ~Rows() = default;
 
 protected:

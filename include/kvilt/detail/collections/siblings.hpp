@@ -21,8 +21,8 @@ struct HasSiblings {
                   "or page() for a query.");
 };
 
-// read(use) calls use(Bytes) with each sibling and returns the context, or a Result of it. The siblings are decoded
-// afterwards, because a migration function may call the store.
+// `read(use)` must call use(Bytes) with each sibling, and return the context either directly or in a Result. The
+// siblings are decoded only after `read` returns, because decoding may run a migration function that calls the store.
 template <class Value, class Read>
 Result<Fetched<Value>> fetch_row(const Collection& collection, Read read) {
     std::vector<std::string> siblings;

@@ -55,8 +55,8 @@ struct StoreTraits {
     using At = std::conditional_t<Provides<Backend, Capability::replicated>, AtLevel<Backend>, AtNewest<Backend>>;
 };
 
-// Map<K, V>::open(store) instantiates Map<K, V, Database> for any store type, so that class must be the same whether or
-// not database.hpp has been included.
+// Map<K, V>::open(store) instantiates Map<K, V, Database> for any store type, even if database.hpp is not included.
+// These traits are spelled out here so that the class is the same with and without that header.
 template <>
 struct StoreTraits<Database> {
     using Backend = detail::DatabaseBackend;

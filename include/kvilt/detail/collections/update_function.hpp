@@ -19,8 +19,9 @@ inline constexpr bool takes_rvalue_reference<Returned (Class::*)(T&&) const noex
 template <class Function, class T>
 concept Forwards = takes_rvalue_reference<decltype(&Function::template operator()<T>)>;
 
-// Whether a function that accepts a T& can modify it. A function that also accepts a temporary must be taking a copy or
-// a const reference, unless its parameter is `auto&&` or it is a member function of T.
+// Whether a function that accepts a T& can modify its argument. If the function also accepts a temporary T, it normally
+// takes a copy or a const reference, and so cannot. The exceptions are functions with an `auto&&` parameter, and member
+// functions of T.
 template <class Function, class T>
 concept Modifies = std::invocable<Function&, T&> && (std::is_member_function_pointer_v<Function> ||
                                                      !std::invocable<Function&, T> || Forwards<Function, T>);

@@ -37,7 +37,8 @@ private:
         return found && (collection_->is_plain(cursor_.value()) || upgrade());
     }
 
-    // The index is checked after the first read, because an etcd transaction does not take its snapshot until then.
+    // Checks that the index is still usable. This runs after the first read rather than before it, because an etcd
+    // transaction takes its snapshot only when it first reads.
     [[gnu::noinline]] bool check() {
         if (failed_) return false;
         if (auto usable = collection_->check_index(*index_); !usable) return fail(std::move(usable).error());

@@ -44,8 +44,8 @@ constexpr Facts facts_of() noexcept {
     }
     if constexpr (P::slot == Slot::replication) {
         facts.replication_factor = P::replication_factor;
-        // Only quorum policies declare R and W. A policy that claims to be linearizable without them and without a
-        // leader keeps R = W = 1, so the rule linearizable_quorums_intersect rejects it.
+        // Only quorum policies declare R and W; all others keep R = W = 1. So if a policy claims to be linearizable but
+        // has neither quorums nor a leader, the rule linearizable_quorums_intersect rejects it.
         if constexpr (requires { P::reads; }) facts.reads = P::reads;
         if constexpr (requires { P::writes; }) facts.writes = P::writes;
     }

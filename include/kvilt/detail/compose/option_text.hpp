@@ -40,7 +40,8 @@ consteval auto enumerator_name() {
 template <class Enum>
 std::string enum_text(Enum value) {
     std::string_view name;
-    // Only an enum with a fixed underlying type can hold values beyond its enumerators.
+    // Try the values 0 to 15, but only if the enum has a fixed underlying type. For other enums, casting a number that
+    // is outside the range of the enumerators is invalid.
     if constexpr (requires { Enum{0}; } && !std::is_same_v<std::underlying_type_t<Enum>, bool>)
         boost::hana::for_each(boost::hana::range_c<int, 0, 16>, [&](auto number) {
             constexpr auto candidate = static_cast<Enum>(decltype(number)::value);

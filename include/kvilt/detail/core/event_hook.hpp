@@ -75,7 +75,9 @@ private:
     }
 
     static inline constinit thread_local unsigned depth_ = 0;
-    static inline constinit thread_local Deferred* first_ = nullptr; // owning; see PerThread for why it is raw
+    // Owns the list. It is a raw pointer because kvilt's thread_local objects must not have destructors (see
+    // PerThread).
+    static inline constinit thread_local Deferred* first_ = nullptr;
 };
 
 // Use this for any mutex that is held while calling a store's backend, because backends call event hooks.

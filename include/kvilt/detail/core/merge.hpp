@@ -191,9 +191,10 @@ private:
     std::vector<Source> sources_;
     std::size_t count_; // number of sources
     std::size_t leaves_;
-    std::vector<Player> losers_;       // indexed by node, starting at 1; empty for a single source
-    std::vector<Player> next_players_; // each source's player after its next step, or no_source if unknown
-    Source* winner_;                   // points into sources_
+    std::vector<Player> losers_; // indexed by node, starting at 1; empty for a single source
+    // For each source, the Player that it will have after its next step, or no_source if that is not known yet.
+    std::vector<Player> next_players_;
+    Source* winner_; // points into sources_
     bool forwards_ = true;
     bool valid_ = false;
     Result<void> status_{};

@@ -36,7 +36,8 @@ private:
         return own;
     }
 
-    // pthread key destructors run after all others, and run again if they create new objects.
+    // A pthread key is used because its destructor runs after those of all thread_local objects. It also runs again if
+    // the per-thread object is recreated during thread exit.
     struct Key {
         Key() {
             if (::pthread_key_create(&value, destroy) != 0) detail::throw_bad_alloc();
@@ -45,9 +46,9 @@ private:
         pthread_key_t value{};
     };
 
-    // Threads call destroy() on exit, so dlclose() must not unload the shared library that contains it. A thread_local
-    // with a destructor would also prevent that, but glibc aborts if it runs out of memory while registering the
-    // destructor. That is why none of kvilt's thread_local objects has one.
+    // Prevents dlclose() from unloading the shared library that contains destroy(), which threads call on exit. A
+    // thread_local with a destructor would keep the library loaded too, but glibc aborts if it runs out of memory while
+    // registering such a destructor. For that reason, none of kvilt's thread_local objects has a destructor.
     static void keep_library_loaded() noexcept {
 #if defined(__PIC__) && !defined(__PIE__)
         Dl_info library{};

@@ -35,9 +35,10 @@
 #endif
 
 // Declares a class template instantiation that most programs need. With KVILT_SEPARATE_COMPILATION, unoptimized files
-// link its members from kvilt/src/templates.cpp. Optimized files instantiate their own, so that inlining is unaffected.
-// So do files built with ThreadSanitizer, which reports false races if the library's atomics are not instrumented. g++
-// still instantiates every member that it could inline, so large cold members are marked [[gnu::noinline]].
+// link its members from kvilt/src/templates.cpp. Optimized files instantiate the members themselves, so that inlining
+// is unaffected. Files built with ThreadSanitizer do the same, because it reports false races if the library's atomics
+// are not instrumented. Even with `extern template`, g++ instantiates every member that it could inline, so large cold
+// members are marked [[gnu::noinline]].
 #if defined(KVILT_INSTANTIATE_TEMPLATES)
 #define KVILT_PRECOMPILED(...) template class __VA_ARGS__
 #elif defined(KVILT_SEPARATE_COMPILATION) && !defined(__OPTIMIZE__) && !defined(KVILT_THREAD_SANITIZER)

@@ -32,9 +32,9 @@ inline bool is_in_catalogue(Bytes key) noexcept {
     return key == map_catalogue_key || key.starts_with(Bytes("\xffkvilt:m\0\xf8\0", 11));
 }
 
-// The last two bytes of a table row's key give the length of its partition key prefix, which alone selects the shard.
-// Rows with the same partition key therefore stay together. Two row keys always differ before this suffix, so it does
-// not affect their order.
+// Appends two bytes to a table row's key. They hold the length of the key's leading part, up to the end of the
+// partition key. Only that part selects the shard, so rows with the same partition key stay together. The suffix does
+// not affect the order of rows, because two row keys always differ before it.
 inline void append_placed_bytes(std::string& key, std::size_t placed) {
     key.push_back(static_cast<char>(placed >> 8));
     key.push_back(static_cast<char>(placed));

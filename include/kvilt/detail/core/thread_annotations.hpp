@@ -27,8 +27,9 @@
 #define KVILT_REQUIRES(...) KVILT_THREAD_ANNOTATION(requires_capability(__VA_ARGS__))
 // The caller must not hold these locks, because the function acquires them.
 #define KVILT_EXCLUDES(...) KVILT_THREAD_ANNOTATION(locks_excluded(__VA_ARGS__))
-// The function returns an object that holds these locks, and the caller keeps that object until it returns. Use this
-// for a container of locks, which the analysis cannot follow.
+// Marks a function whose result holds these locks. The analysis assumes that they stay held until the calling function
+// returns, so the caller must keep the result that long. Use this for a container of locks, which the analysis cannot
+// follow.
 #define KVILT_RETURNS_HOLDING(...) KVILT_THREAD_ANNOTATION(assert_capability(__VA_ARGS__))
 // The function returns this lock, so the analysis treats a call to it as another spelling of the lock.
 #define KVILT_RETURNS_LOCK(lock) KVILT_THREAD_ANNOTATION(lock_returned(lock))

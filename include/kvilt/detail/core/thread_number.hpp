@@ -15,9 +15,9 @@ class ThreadNumber {
 public:
     static std::size_t current() { return PerThread<ThreadNumber>::current().value_; }
 
-    // The calling thread's position in a two-level table whose blocks are allocated on demand. It is precomputed
-    // because every lookup needs it several times. Numbers of `block * blocks_max` and above all map to block
-    // `blocks_max`.
+    // The calling thread's position in a two-level table whose blocks are allocated on demand. The position is
+    // precomputed because every lookup needs it several times. Any thread number that is too large for the table
+    // (`block * blocks_max` or above) gets the block index `blocks_max`.
     struct Place {
         std::size_t block = 0;
         std::size_t in_block = 0;

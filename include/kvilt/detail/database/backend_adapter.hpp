@@ -43,9 +43,10 @@ private:
     Cursor cursor_;
 };
 
-// Forwards `Interface` to a backend of type B, which must outlive the adapter. Only the operations that both B and the
-// caller `Erased` provide are compiled. The vtable needs the others too, but the caller's static checks rule them out.
-// They abort, so that a missing check cannot cause undefined behavior.
+// Implements `Interface` by forwarding to a backend of type B, which must outlive the adapter. An operation is
+// forwarded only if both B and the calling type `Erased` support it. The remaining virtual functions are never called,
+// because `Erased` rejects such calls at compile time. They abort, so that a missing check cannot cause undefined
+// behavior.
 template <class Interface, class B, class Erased>
 class BackendAdapter : public Interface {
     // A handle that can hold maps must also be able to migrate and drop them.
@@ -96,8 +97,9 @@ public:
 
     // ---- reading
 
-    // Without type erasure, get() inlines the whole lookup. Inlining it here as well makes up for most of the cost of
-    // the two indirect calls. The read paths of rings and remote stores are too large to inline.
+    // Inlines the whole lookup, as get() does in a store without type erasure. This makes up for most of the cost of
+    // the two indirect calls that type erasure adds. Rings and remote stores are excluded, because their read paths are
+    // too large to inline.
     [[gnu::flatten]] Result<bool> view_newest(Bytes key, Callback<Bytes> use) const final {
         const UseValue<Callback<Bytes>> use_value{use};
         if constexpr (Provides<B, Capability::embedded> && !Provides<B, Capability::replicated>)

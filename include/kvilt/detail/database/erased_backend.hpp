@@ -211,7 +211,8 @@ public:
     using ErasedOwner::ErasedOwner;
 };
 
-// Repeats the capabilities of Database's base class, so that a map can name its backend while Database is incomplete.
+// The backend type of Database. The capabilities are repeated here, rather than taken from Database's base class, so
+// that a map can name this type while Database is still incomplete.
 using DatabaseBackend =
     ErasedBackend<Capability::ordered_keys, Capability::ordered_placement, Capability::durable, Capability::syncs,
                   Capability::threads_many, Capability::expires, Capability::transactions>;

@@ -30,7 +30,7 @@ constexpr Capabilities required_capabilities(Capabilities all) noexcept {
     return all;
 }
 
-// Adds the capabilities that an adapter emulates if the store lacks them.
+// Returns `all` plus the capabilities that the adapter can emulate for a store that lacks them.
 constexpr Capabilities erased_capabilities(Capabilities all) noexcept {
     all |= {Capability::type_erased, Capability::multi_get, Capability::embedded};
     if (all.has(Capability::ordered_keys)) all |= {Capability::sharded};
@@ -44,14 +44,16 @@ constexpr Capabilities erased_transaction_capabilities(Capabilities store) noexc
                         Capability::embedded,     Capability::files, Capability::checkpoints};
 }
 
-// Returns Capability::count_ if nothing is missing. Policy capabilities come first, as they suggest the clearest fix.
+// Returns the first required capability that the store lacks, or Capability::count_ if there is none. Capabilities that
+// come directly from a policy are checked first, because their error messages suggest the clearest fix.
 constexpr Capability first_missing(Capabilities required, Capabilities store) noexcept {
     unsigned number = 0;
     while (Capability(number) != Capability::count_ && !(required - store).has(Capability(number))) ++number;
     return Capability(number);
 }
 
-// Produces a single compile-time error, unless `missing` is Capability::count_.
+// Produces one compile-time error about the capability `missing`. Capability::count_ means that nothing is missing, and
+// produces no error.
 template <Capability missing>
 struct StoreLacks {
     static constexpr Capabilities explained{

@@ -52,7 +52,8 @@ KVILT_DECL Result<std::string> read_text(FileSystem& files, const std::string& p
 // `cp -r` has a different location.
 struct BackupSource {
     static constexpr const char* name = "/SOURCE";
-    std::string lineage{};   // empty unless kvilt created the store as a copy; empty in 0.6.0 backups
+    // Set only if kvilt created the store as a copy of another. Backups made by kvilt 0.6.0 do not record it.
+    std::string lineage{};
     FileId id{};             // identifies the directory; only the inode is stored
     std::string directory{}; // the store's path; empty in 0.6.0 backups
 
@@ -130,8 +131,9 @@ public:
     const std::string& directory() const noexcept { return to_.directory; }
     BackupList& list() noexcept { return to_.list; }
 
-    // Rejects a different store. It also rejects a copy of the store while the source of the previous backup still
-    // exists, because restore() would then hand the copy's data to the owner of the original.
+    // Fails if the previous backup was taken from a different store. A copy of the same store is rejected too, as long
+    // as the store that the previous backup came from still exists. Otherwise restore() would give the copy's data to
+    // the owner of the original.
     KVILT_DECL Result<void> check_same_store(std::uint64_t identity, const BackupSource& source) const;
 
     // Returns the size of the file at `path` in the previous backup, or 0 if there is no such file.

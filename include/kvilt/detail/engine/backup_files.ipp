@@ -178,7 +178,8 @@ KVILT_DECL Result<void> BackupWriter::add_existing(const std::string& path) {
 KVILT_DECL Result<void> BackupWriter::check_same_identity(std::uint64_t identity) const {
     const auto file = environment_.files->open(earlier_->directory + "/" + manifest_name(1), OpenMode::read);
     char bytes[FileHeader::bytes] = {};
-    if (!file || !(*file)->read_at(0, bytes, sizeof bytes)) return {}; // left for verify() to report
+    // Ignore an unreadable manifest here. verify() will report it.
+    if (!file || !(*file)->read_at(0, bytes, sizeof bytes)) return {};
     const auto header = FileHeader::read({bytes, sizeof bytes}, "man");
     if (!header || header->identity == identity) return {};
     return failure(Errc::exists, "back up",

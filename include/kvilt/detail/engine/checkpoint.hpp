@@ -56,7 +56,8 @@ public:
 
     Result<void> run() {
         const Environment& environment = state_.disk.environment;
-        KVILT_TRY(verify_source()); // a corrupt record length would break the copy
+        // Verify before copying, because a corrupt record length would derail the copy.
+        KVILT_TRY(verify_source());
         KVILT_TRY(prepare_checkpoint(environment, directory_));
         ManifestState manifest = empty_copy();
         KVILT_TRY_ASSIGN(

@@ -587,7 +587,8 @@ public:
                 detail::UniqueLock lock(state_->writer);
                 KVILT_TRY_ASSIGN(ready, prepare());
                 if (ready) {
-                    if constexpr (!std::same_as<Check, Always>) { // keeps a put small enough to be inlined
+                    // Omitting the check at compile time keeps a plain put small enough to be inlined.
+                    if constexpr (!std::same_as<Check, Always>) {
                         KVILT_TRY_ASSIGN(passed, check());
                         if (!passed) return {};
                     }
@@ -640,8 +641,8 @@ private:
         return engine;
     }
 
-    // `ended` is the result of a metadata write. If that write failed because the store is full or read-only, this
-    // retries it in the reserved space.
+    // Retries a metadata write in the reserved disk space if it failed because the store is full or read-only. `ended`
+    // is the result of the first attempt.
     template <class Append>
     Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
                                [[maybe_unused]] Append append) {
@@ -734,7 +735,7 @@ private:
         if constexpr (P::durable) {
             const detail::MutexLock lock(state_->writer);
             state_->epochs.collect();
-            state_->free_ready(); // a freed segment must not be listed
+            state_->free_ready(); // free segments first, so that the manifest does not list them
             auto& log = *state_->log;
             state_->reserved_space.shrink(0, state_->disk, log); // a closed store needs no reserve or spare files
             auto sealed = log.seal();

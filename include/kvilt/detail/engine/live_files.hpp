@@ -49,7 +49,8 @@ public:
     Result<void> write(BackupWriter& to, const std::string& place) {
         if constexpr (P::durable) {
             for (const Segment& segment : segments_) {
-                KVILT_TRY(verify(segment)); // a corrupt record length would break the copy
+                // Verify before copying, because a corrupt record length would derail the copy.
+                KVILT_TRY(verify(segment));
                 KVILT_TRY(write_segment(to, place, segment));
                 KVILT_TRY(verify(segment));
             }
@@ -87,7 +88,7 @@ private:
     struct Segment {
         SegmentNumber number;
         std::uint32_t end;
-        const char* begin; // every log keeps its segments in memory
+        const char* begin; // the segment's bytes, which every log policy keeps in memory
     };
 
     static std::string name_of(SegmentNumber number) {

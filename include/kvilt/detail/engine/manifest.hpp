@@ -121,8 +121,8 @@ private:
 
     KVILT_DECL Result<void> write_current(const std::string& text);
 
-    // Writes an edit and its duplicate with one write and one sync. Without the duplicate, recovery would discard a
-    // damaged last edit as a torn tail and then look for files that the edit had already freed.
+    // Writes two copies of an edit, using one write and one sync. With a single copy, recovery would mistake a damaged
+    // last edit for a torn tail and discard it. It would then look for files that were deleted because of that edit.
     KVILT_DECL Result<void> write_edit(EditEncoder& edit, std::uint64_t identity);
 
     FileSystem* files_;

@@ -138,7 +138,7 @@ KVILT_DECL Result<void> Manifest::read_frames() {
 KVILT_DECL Result<void> Manifest::replay(Bytes bytes) {
     LogPosition at{number_, FileHeader::bytes};
     LogPosition applied{}; // start of the last applied edit
-    std::uint64_t due = 0; // length of that edit's duplicate, if one is still expected
+    std::uint64_t due = 0; // the length of the last edit's duplicate, if it is still to come
     while (const auto frame = next_frame(bytes, at)) {
         const bool copy = frame->kind == FrameKind::copy;
         const LogPosition edit_begin = copy ? frame->synced : frame->position;

@@ -1,5 +1,5 @@
-// Binds a ring node or shard whose directory is outside the store's directory to a single copy of that store.
-// docs/formats/stamps.md, docs/decisions/0054-node-directories-have-one-owner.md
+// Records which store owns a ring node or shard that lives outside the store's directory, so that a copy of the store
+// cannot open it too. docs/formats/stamps.md, docs/decisions/0054-node-directories-have-one-owner.md
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -56,7 +56,8 @@ private:
     // links are resolved.
     KVILT_DECL Result<bool> is_external() const;
 
-    // Checks the inode too, because another store may have been created at the path of a renamed owner.
+    // Whether the recorded owner still exists and is a different directory from `store`. The inode is compared as well
+    // as the path, because the owner may have been renamed and another store created at its old path.
     KVILT_DECL bool owner_is_elsewhere(const Ownership& recorded, FileId store) const;
 
     // A damaged record is treated as absent, as if the node had been written by an earlier release.

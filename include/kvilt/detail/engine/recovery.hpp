@@ -190,10 +190,11 @@ private:
         range_tombstones_.emplace(range_tombstones_.begin() + static_cast<std::ptrdiff_t>(at), record);
     }
 
-    // In an LSM store, log order is sequence order. In a log-only store the cleaner has moved records, so the highest
-    // sequence wins, and a copy wins over its original because it is in the newer segment. Version 0.1.0 also copied
-    // old versions for snapshots. Such a version can be in a later segment than the tombstone that hides it, and
-    // `stale_until` keeps that tombstone from being freed first.
+    // Adds a recovered record to the index. In an LSM store the log is in sequence order, so the last record of a key
+    // wins. In a log-only store the cleaner has moved records, so the highest sequence wins. If the sequences are
+    // equal, the cleaner's copy wins, because it is in the newer segment. The cleaner of kvilt 0.1.0 also copied old
+    // versions that snapshots needed, so such a version can be in a later segment than the tombstone that hides it.
+    // `stale_until` keeps that tombstone from being freed before the version.
     void index_recovered(LogRecord* record) KVILT_UNCHECKED {
         auto& index = state_->active->index;
         record->set_older(nullptr);

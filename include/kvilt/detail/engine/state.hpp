@@ -168,7 +168,7 @@ struct State {
     State(const State&) = delete;
     State& operator=(const State&) = delete;
     ~State() {
-        // The worker has stopped and all readers have finished.
+        // No synchronization is needed, because the worker has stopped and all readers have finished.
         const std::unique_ptr<SuperVersion<P>> last(view.load());
         while (last != nullptr && last->active != nullptr)
             delete std::exchange(last->active, last->older(last->active));
@@ -212,8 +212,8 @@ struct State {
     // A log-only store never replaces its memtable, so its readers load this pointer without the lock.
     MemTableInstance<P>* active KVILT_GUARDED_BY(writer_lock) = nullptr;
     std::size_t live_bytes KVILT_GUARDED_BY(writer_lock) = 0; // log-only stores: live records plus frame headers
-    // Up to and including this segment, an old version of a key may come later in the log than the tombstone that hides
-    // it. See Recovery::index_recovered().
+    // A tombstone in this segment or an earlier one may hide an old version that comes later in the log. See
+    // Recovery::index_recovered().
     SegmentNumber stale_until = 0;
     [[no_unique_address]] kvilt::detail::ExclusiveUse<Threads> exclusive_use{};
 
@@ -278,9 +278,9 @@ struct State {
         if (old != nullptr) epochs.retire_delete(old->birth_epoch, old);
     }
 
-    // Log-only stores: returns the range tombstones that may cover a record in the index, or null. The result is valid
-    // while the epoch is pinned. Load it before searching the index, because a tombstone is removed after the records
-    // that it covers.
+    // For a log-only store, returns the range tombstones that may cover a record in the index, or null. The result is
+    // valid while the epoch is pinned. Call this before searching the index. Otherwise a reader could find a covered
+    // record and then miss the tombstone, which is removed once its records have left the index.
     const RangeTombstonesPtr* range_tombstones() const noexcept {
         return range_tombstones_.load(std::memory_order_seq_cst);
     }
@@ -343,7 +343,7 @@ struct State {
         }
     }
 
-    // Frees the segments that a finished scan was holding. If there are no writers, nothing else would free them.
+    // Frees the segments that a finished scan was holding. Writers normally do this, but the store may be idle.
     void free_after_scan() noexcept KVILT_EXCLUDES(writer_lock, freeing) {
         KVILT_TRY_BLOCK {
             epochs.collect();

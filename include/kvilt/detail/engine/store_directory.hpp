@@ -22,9 +22,9 @@ struct StoreDirectory {
     std::unique_ptr<DirectoryLock> lock{};
     std::optional<Manifest> manifest{};
 
-    // Converts a user-supplied path to an absolute one. `files` redirects paths under `directory` to the open
-    // directory, even after a rename. A user's path must resolve normally instead, so it is rewritten in a form that
-    // bypasses the redirection.
+    // Converts a user-supplied path to an absolute one. The file system in `files` redirects any path under `directory`
+    // to the directory that was opened, even if that has since been renamed. A user's path must not be redirected, so
+    // the result is spelled in a way that bypasses the redirection.
     KVILT_DECL std::string resolve_user_path(const std::string& path) const;
 
     // Returns an error if the open store's files have been deleted. The store would keep working, but its data would
@@ -33,8 +33,8 @@ struct StoreDirectory {
 };
 
 // The format slot that records a shard's number when each shard has its own directory, so that shards cannot be mixed
-// up. The slot is ignored if either the manifest or the program lacks it, because a checkpoint puts all shards under
-// one directory.
+// up. The slot is compared only if both the manifest and the program have it. A checkpoint puts all shards under one
+// directory, so the same shard may later be opened with a different directory layout.
 inline constexpr const char* node_format = "node";
 
 // On a mismatch, the error lists each differing slot with its format on disk and in this program.

@@ -72,7 +72,8 @@ public:
 private:
     // Returns null if this thread is already the owner.
     static Owner* acquire(Owner& owner) noexcept {
-        // Unlike a thread_local in this header, errno has the same per-thread address in every shared library.
+        // Identify the thread by the address of errno, which is the same in every shared library. A thread_local
+        // defined in this header could have a different address in each.
         const void* const thread = &errno;
         const void* const previous = owner.exchange(thread, std::memory_order_relaxed);
         if (previous == nullptr) return &owner;

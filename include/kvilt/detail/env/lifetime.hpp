@@ -228,8 +228,8 @@ public:
 
 private:
     void end_lifetime() noexcept {
-        // A monitored backend (possibly type-erased) may be running its event hook, which may use handles, on another
-        // thread.
+        // Stop event delivery first. In a monitored backend, which may be hidden behind type erasure, another thread
+        // may be running the event hook, and the hook may use handles.
         constexpr Capabilities provides = Backend::provides;
         if constexpr (provides.has(Capability::monitored) ||
                       (provides.has(Capability::type_erased) && !provides.has(Capability::in_transaction)))

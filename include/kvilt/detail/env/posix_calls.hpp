@@ -35,9 +35,9 @@ inline int allocate(int descriptor, off_t bytes) noexcept { return ::fallocate(d
 
 #endif
 
-// Returns an open file's hard link count, or 1 if it is unknown. Uses statx() where possible to avoid querying the
-// timestamps. After such a query, Linux also writes the inode on the next sync, which adds about a quarter to the cost
-// of a synced put.
+// Returns an open file's hard link count, or 1 if it is unknown. Uses statx() where possible, because fstat() also
+// queries the timestamps. Once they have been queried, Linux writes the inode on the next sync, which makes a synced
+// put about a quarter slower.
 inline nlink_t link_count(int descriptor) noexcept {
 #if defined(STATX_NLINK)
     struct statx status{};

@@ -14,8 +14,8 @@ namespace kvilt::detail {
 class PosixClock final : public Clock {
 public:
     std::chrono::microseconds monotonic_time() const override { return now(CLOCK_MONOTONIC); }
-    // Times before 1970 are clamped to 0 by to_us(). Clamping here lets the compiler remove the equivalent checks in
-    // WallTime and in the caller.
+    // to_us() clamps times before 1970 to 0. Doing that here lets the compiler remove the equivalent checks in WallTime
+    // and in the caller.
     WallTime wall_time() const override { return WallTime(from_us(to_us(now(CLOCK_REALTIME)))); }
 
     KVILT_DECL void sleep_for(Duration duration) override;

@@ -7,7 +7,7 @@ namespace kvilt::detail {
 
 KVILT_DECL void PosixClock::sleep_for(Duration duration) {
     const std::uint64_t end_us = to_us(monotonic_time()) + to_us(duration);
-    // A signal ends a sleep early.
+    // Loop, because a signal can end nanosleep() early.
     for (std::uint64_t now_us = to_us(monotonic_time()); now_us < end_us; now_us = to_us(monotonic_time())) {
         const std::uint64_t left_us = end_us - now_us;
         const timespec left{static_cast<time_t>(left_us / 1'000'000), static_cast<long>(left_us % 1'000'000 * 1000)};

@@ -110,9 +110,9 @@ public:
 
     KVILT_DECL Result<void> resize(std::uint64_t bytes) override;
 
-    // Also allocates holes below the current length. On error, the length is unchanged. Some file systems undo the
-    // whole allocation when a signal interrupts it, so a profiler's signals could make it retry forever. After a few
-    // attempts, we write zeros instead.
+    // Also allocates any holes below the current length. On error, the length is unchanged. If signals interrupt the
+    // allocation several times, it falls back to writing zeros. Some file systems undo the whole allocation on each
+    // interruption, so with a profiler's frequent signals, retrying might never succeed.
     KVILT_DECL Result<void> reserve(std::uint64_t bytes) override;
 
     KVILT_DECL Result<std::unique_ptr<Mapping>> map(MapMode mode) override;

@@ -73,7 +73,7 @@ KVILT_DECL Result<void> PosixFileSystem::create_directory(const std::string& pat
             return detail::os_failure("create_directory", path, errno);
         }
     }
-    // If we cannot read the parent directory, making the new entry durable is left to the parent's owner.
+    // Ignore EACCES. Without read permission we cannot sync the parent directory, so its owner has to do that.
     if (auto synced = sync_directory(parent_of(path)); !synced && synced.error().os_code != EACCES) return synced;
     return {};
 }

@@ -20,7 +20,8 @@ KVILT_DECL PosixDirectoryLock::~PosixDirectoryLock() {
     if (registered_ && directory_) ::flock(directory_.number(), LOCK_UN);
     file_ = {};
     directory_ = {};
-    if (registered_) { // last, so that the next lock in this process finds the files unlocked
+    // Unregister last, so that the next lock in this process finds the files already unlocked.
+    if (registered_) {
         const std::lock_guard guard(registry().mutex);
         PosixDirectoryLock** at = &registry().first;
         while (*at != nullptr && *at != this) at = &(*at)->next_;

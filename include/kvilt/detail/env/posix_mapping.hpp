@@ -44,8 +44,9 @@ private:
         switch (advice) {
         case Advice::will_write:
 #ifdef MADV_POPULATE_WRITE
-            // Takes all write faults in one call. MAP_POPULATE takes only read faults, so each page would fault again
-            // on its first write, which is several times slower than giving no advice.
+            // Takes the write faults for all pages in one call. MAP_POPULATE is no substitute, because it takes only
+            // read faults. Each page would fault again on its first write, and the total would be several times slower
+            // than giving no advice at all.
             return MADV_POPULATE_WRITE;
 #else
             return MADV_WILLNEED;

@@ -27,7 +27,7 @@ struct CollectionAccess {
         return collection.rebind(collection.in_snapshot(backend, guard));
     }
 
-    // For bulk loads, which can blindly add rows with their index entries because the table is empty.
+    // Adds a row and its index entries to a bulk load. The table is empty, so there is no old row to read first.
     template <class Table, class Batch, class Row>
     static Result<void> load_row(const Table& table, Batch& batch, const Row& row) {
         return table.add_row(batch, row, {});

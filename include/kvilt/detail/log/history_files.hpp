@@ -145,7 +145,8 @@ public:
 private:
     using Mutex = kvilt::detail::CheckedMutex<typename Threads::Mutex>;
 
-    static constexpr std::size_t timelines_max = 4096; // how many reopens a subscriber can fall behind
+    // The number of times that the store can be reopened before a subscriber's saved position is forgotten.
+    static constexpr std::size_t timelines_max = 4096;
     static constexpr std::uint32_t version = 1;
 
     FileSystem& files() const noexcept { return *context_.environment.files; }

@@ -70,7 +70,8 @@ struct LogSegment {
         if (shared || capacity - at < room_min) return false;
         if (file == nullptr) file = files.open(path, OpenMode::write).value_or(nullptr);
         if (file == nullptr || !is_zero_from(span(), *file, at)) return false;
-        if (!file->reserve(capacity)) return false; // a copy of the file may be sparse
+        // Allocate the disk space again, because the file may be sparse if the store was copied.
+        if (!file->reserve(capacity)) return false;
         memory.reopen(at);
         listed = false;
         return true;

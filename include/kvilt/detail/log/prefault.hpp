@@ -39,7 +39,7 @@ public:
 
 private:
     SegmentNumber number_ = 0;
-    std::size_t used_ = 0; // as of the last call, like synced_
+    std::size_t used_ = 0; // used_ and synced_ are the values passed to the last call
     LogPosition synced_{};
     std::size_t unsynced_ = 0; // bytes written since synced_ last changed
     std::size_t end_ = 0;      // end of the prefaulted bytes

@@ -115,9 +115,10 @@ private:
         next_number_ = static_cast<SegmentNumber>(expected);
     }
 
-    // If there is a next segment, its header says where this one ends. Otherwise the segment ends after its last
-    // contiguous frame, and any later frame reveals a gap. That applies even after a seal, because the segment may have
-    // been reopened.
+    // Determines where a segment that the manifest does not list ends. If there is a next segment, the header of that
+    // segment gives the answer. Otherwise the segment ends after its last contiguous frame, and any valid frame beyond
+    // that point indicates a gap. This is true even if the last frame is a seal, because a sealed segment may have been
+    // reopened.
     FrameRun check_unlisted(const Segment& segment, const Segment* next) {
         const SegmentNumber number = segment.number;
         const bool bounded = next != nullptr;
@@ -192,7 +193,9 @@ private:
     LogPosition synced_{};             // the highest position recorded by any frame or header
     std::optional<LogPosition> bad_{}; // the first gap, in commit order
     std::uint64_t lost_bytes_ = 0;
-    bool last_sealed_ = true;       // true initially, because a fully listed log has no torn tail
+    // Whether the last segment ends with a seal. It starts as true, because there is no torn tail if the manifest lists
+    // every segment.
+    bool last_sealed_ = true;
     SegmentNumber next_number_ = 0; // the number after the last segment
 };
 

@@ -66,7 +66,8 @@ public:
             next_file_ = std::max(next_file_, *number + 1);
             KVILT_TRY(load_file(context_.directory + "/" + name, state, segments, next));
         }
-        // A file that has lost its header may have held a later segment, so skip one number for each such file.
+        // A file that has lost its header may have held a segment with a higher number. To avoid reusing that number,
+        // skip one for each such file.
         next += static_cast<SegmentNumber>(headerless_.size());
         auto scan = RecoveryAnalysis<Segment>(context_, state, segments, headerless_).run();
         if (scan)
@@ -102,9 +103,9 @@ public:
     void discard(const Segment& segment) noexcept { remove_if_possible(*context_.environment.files, segment.path); }
 
     // Creates the file for the segment after `last` ahead of time, so that the writer does not have to wait for the
-    // device. One call at a time may run concurrently with the writer. Failures are ignored here, and take() reports
-    // them when it retries. A file that has become too small in the meantime is discarded, so that segment sizes do not
-    // depend on the worker's timing.
+    // device. This may run concurrently with the writer, but not with itself. A failure is ignored, because take() will
+    // try again and report it. If the wanted segment size grows while the file is being created, the file is discarded,
+    // so that segment sizes do not depend on the worker's timing.
     void prepare_spare(SegmentNumber last) {
         const kvilt::detail::MutexLock creating(creating_);
         SegmentPtr segment;
@@ -124,9 +125,9 @@ public:
         if (keep(*created, fits)) unfinished.done();
     }
 
-    // Keeps up to two freed files of the current size as spares, within `spare_bytes_max`. Other files are queued for
-    // remove_freed(). Queued files still occupy memory, so a file is deleted immediately if it would take the queue
-    // past half of that limit.
+    // Keeps up to two freed files of the current size as spares, as long as they fit in `spare_bytes_max`. Other files
+    // are queued for remove_freed(). Queued files still occupy memory, so the queue is limited to half of
+    // `spare_bytes_max`, and a file that does not fit is deleted immediately.
     void recycle(SegmentPtr segment) {
         const auto reusable = [this](std::size_t capacity) { return sizes_.reusable(capacity); };
         RemoveUnlessDone unfinished(*this, *segment);
@@ -233,8 +234,8 @@ private:
         return {};
     }
 
-    // Two files can have the same number if rotate() failed after writing the header and was then retried. The file
-    // from the failed attempt has no frames, so this keeps the other.
+    // Adds a loaded segment. Two files can have the same segment number if rotate() failed after writing the header and
+    // was then retried. In that case, the file from the failed attempt, which has no frames, is discarded.
     void add_newer(SegmentTable<SegmentPtr>& segments, SegmentPtr loaded) {
         if (const Segment* existing = segments.find(loaded->number)) {
             if (!is_newer(*loaded, *existing)) return add_leftover(loaded->path);

@@ -122,7 +122,8 @@ public:
             segments_.reserve_one();
         }
         KVILT_TRY_ASSIGN(segment, store_.take(FileHeader::bytes + overhead + body_bytes, next_));
-        // The new header records where the previous segment ends, so that segment must end now even if the write fails.
+        // The new segment's header records where the previous segment ends. Close the previous segment now, so that it
+        // cannot grow past that point even if writing the header fails.
         close_active();
         const FileHeader header{.number = next_,
                                 .identity = context().identity,
@@ -161,11 +162,12 @@ public:
         return {};
     }
 
-    // Syncs are serialized because the kernel reports a writeback error to only one caller, and a later sync would
-    // succeed. A thread that waited here instead finds the segment marked as failed.
+    // Only one sync runs at a time. The kernel reports a writeback error to only one caller, so a concurrent sync could
+    // wrongly succeed. With the mutex, the second thread waits and then finds the segment marked as failed.
     [[gnu::noinline]] Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
         const kvilt::detail::MutexLock syncing(syncing_);
-        const SegmentNumber last = std::min(to, end().number); // later segments were started after this call
+        // Segments that are started after this point do not have to be synced by this call.
+        const SegmentNumber last = std::min(to, end().number);
         for (std::size_t bytes = 0;;) {
             const SegmentRange one = next_unsynced(from);
             if (one.segment == nullptr || one.number > last) {
@@ -392,7 +394,7 @@ protected: // for WithHistory
         constexpr std::size_t small_file_bytes = 64_KiB; // readahead creates no large folios in files this small
         if (active.small_pages || active.capacity <= small_file_bytes) return true;
         if (large_syncs_.load(std::memory_order_relaxed) >= 2) return true;
-        if (!sync(active.number)) return false; // the segment stores the error for the next sync
+        if (!sync(active.number)) return false; // the segment remembers the error, and the next sync reports it
         active.memory.use_small_pages(*active.file, active.end.load(std::memory_order_relaxed));
         active.small_pages = true;
         return true;
@@ -472,9 +474,10 @@ protected: // for WithHistory
     kvilt::detail::CheckedMutex<typename Threads::Mutex> syncing_; // held during a sync; acquired before mutex_
     // Guards segments_, and the `synced_end` and `written` fields of each segment.
     mutable kvilt::detail::CheckedMutex<typename Threads::Mutex> mutex_;
-    SegmentTable<std::shared_ptr<Segment>> segments_; // only the writer modifies it, so it reads without mutex_
-    Segment* active_ = nullptr;                       // modified only by the writer, as is ended_
-    bool ended_ = false; // the active segment has ended, and store_ has been told how full it was
+    // Only the writer modifies this table, so the writer may read it without mutex_.
+    SegmentTable<std::shared_ptr<Segment>> segments_;
+    Segment* active_ = nullptr; // only the writer modifies active_ and ended_
+    bool ended_ = false;        // the active segment has ended, and store_ has been told how full it was
     SegmentNumber next_ = 1;
     LogPosition reopened_at_{};
     Prefault prefault_;                                          // for prepare_ahead()

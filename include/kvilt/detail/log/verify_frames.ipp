@@ -14,7 +14,8 @@ KVILT_DECL Result<Bytes> verify_frame_around(Bytes segment, std::uint64_t identi
                                              const std::string& path) {
     for (std::uint32_t at = inside.offset & ~7U; at >= FileHeader::bytes; at -= 8) {
         if (at + Frame::header_bytes > segment.size()) continue;
-        // If this is not really a header, either word may be a record's link, which a writer can change at any time.
+        // Load both words atomically. If this position is not really a header, either word may be a record's
+        // version-chain link, which a writer can change at any time.
         const auto* words = reinterpret_cast<const std::uint64_t*>(segment.data() + at);
         const auto frame = kvilt::detail::frame_with_header(segment.substr(at), identity, {inside.number, at},
                                                             __atomic_load_n(words, __ATOMIC_RELAXED),

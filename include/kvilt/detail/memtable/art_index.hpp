@@ -46,8 +46,8 @@ public:
         SteppedLookup(const ArtIndex& index, Bytes key) noexcept
             : key_(key), at_(index.root_.load(std::memory_order_seq_cst)) {}
 
-        // Performs one iteration of the loop in find(). find() has its own copy because calling this would cost 14 more
-        // instructions.
+        // Performs one iteration of the loop in find(). find() duplicates this code, because calling step() would cost
+        // it 14 more instructions.
         bool step() noexcept {
             if (!at_.is_node()) return false;
             Node& node = *at_.node();

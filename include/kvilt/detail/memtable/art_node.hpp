@@ -30,7 +30,8 @@ public:
 
     bool empty() const noexcept { return bits_ == 0; }
     bool is_node() const noexcept { return (bits_ & node_bit) != 0; }
-    // Requires is_node(). Unlike a mask, the subtraction folds into the offset of the following load.
+    // Requires is_node(). The tag bit is subtracted rather than masked off, because the compiler can fold a subtraction
+    // into the offset of the following load.
     Node* node() const noexcept { return reinterpret_cast<Node*>(bits_ - node_bit); }
     LogRecord* record() const noexcept { return reinterpret_cast<LogRecord*>(bits_); } // null if the slot is empty
     void prefetch() const noexcept { prefetch_line(bits_ & ~node_bit); }
@@ -98,8 +99,8 @@ struct ArtSmall : ArtNode<Threads> {
         return find_from<0>(byte, this->used.load(std::memory_order_acquire));
     }
 
-    // Searches `bytes` starting at `word`. It is recursive because g++ spends four extra instructions merging the exits
-    // of a loop.
+    // Searches `bytes`, starting at the index `word`. It uses recursion rather than a loop, for which g++ would
+    // generate four extra instructions to merge the exits.
     template <std::size_t word>
     [[gnu::always_inline]] Slot* find_from(std::uint8_t byte, std::size_t count) noexcept {
         constexpr std::uint64_t ones = 0x0101'0101'0101'0101, highs = ones << 7;

@@ -93,13 +93,14 @@ std::size_t first_difference(ArtNode<Threads>& node, Bytes key, std::size_t from
     return first_difference(key, any_record(node)->key().substr(0, node.depth), from);
 }
 
-// Caches the full path of one node for the writer. If all keys share a long prefix, the top node cannot store all of
-// it, and without this cache every put would have to find a record to compare against.
+// Caches the full path of one node for the writer. A node stores only the end of its path, so if all keys share a long
+// prefix, the top node holds only part of that prefix. Without this cache, every put would have to descend to a record
+// to read the rest.
 template <ThreadsTag Threads>
 class ArtPathCache {
 public:
-    // Equivalent to the free function first_difference(), for a node whose path extends more than `prefix_bytes` beyond
-    // `from`.
+    // A cached version of the free function first_difference(). Use it when the node's path extends more than
+    // `prefix_bytes` beyond `from`.
     [[gnu::noinline]] std::size_t first_difference(ArtNode<Threads>& node, Bytes key, std::size_t from) noexcept {
         const std::size_t depth = node.depth;
         if (depth > bytes_max) [[unlikely]]

@@ -213,8 +213,8 @@ private:
         return rebuild(full, hash, full.slot_bits() + 1);
     }
 
-    // Returns true if the bucket should be split rather than doubled. Splitting is pointless if all keys would land in
-    // the same half, and is avoided if the directory would grow faster than the index.
+    // Returns true if the bucket should be split rather than doubled. It is not split if all keys would land in the
+    // same half, or if that would make the directory too large for the number of keys.
     bool may_split(BucketRef full) const noexcept {
         const Directory& directory = *directory_.load(std::memory_order_relaxed);
         const unsigned depth = full.bucket()->depth;

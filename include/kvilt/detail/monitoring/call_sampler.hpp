@@ -109,13 +109,15 @@ private:
     [[gnu::noinline]] void record(Slot& slot, std::size_t call, std::uint64_t begin_ns) noexcept {
         const std::uint64_t end_ns = steady_ns();
         const std::uint64_t wait_ns = slot.waits_since_ns.exchange(0, std::memory_order_relaxed);
-        if (begin_ns == 0) { // counted now, so the next sample must not count it again
+        // The call was not sampled, but had to wait. It is counted now, so the next sample must not count it again.
+        if (begin_ns == 0) {
             slot.uncounted[call].fetch_sub(1, std::memory_order_relaxed);
             histograms_[call].record(end_ns - wait_ns);
             return;
         }
         const auto others = static_cast<std::int32_t>(slot.interval[call].load(std::memory_order_relaxed));
-        if (wait_ns != 0) { // this sample has a weight of one, because the skipped calls did not wait
+        // A call that had to wait is not representative of the skipped calls, so give this sample a weight of one.
+        if (wait_ns != 0) {
             slot.uncounted[call].fetch_add(others, std::memory_order_relaxed);
             histograms_[call].record(end_ns - begin_ns);
         } else {

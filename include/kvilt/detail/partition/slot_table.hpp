@@ -29,13 +29,14 @@ public:
     KVILT_DECL void leave(NodeId node);
 
 private:
-    // How far to search for slots with the same owner. A shard's replicas are in adjacent slots.
+    // How far to search for other slots with the same owner. They should be far apart, because the replicas of a shard
+    // are placed on the owners of adjacent slots.
     static constexpr std::size_t apart_max = 8;
 
     KVILT_DECL std::vector<std::size_t> current_shares() const;
 
-    // Takes evenly spaced slots, to spread out the new node. Near each position, it prefers a slot whose owner has
-    // another one nearby, which spreads out the existing nodes too.
+    // Gives the new node evenly spaced slots, so that it is spread out. Around each target position, it prefers to take
+    // a slot whose current owner has another slot nearby. That spreads out the existing nodes too.
     KVILT_DECL void take_slots(NodeId node, const std::vector<std::size_t>& next);
 
     // Finds a slot near `centre`, but accepts a distant one to avoid being adjacent to another slot of `node`.

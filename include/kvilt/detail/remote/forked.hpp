@@ -10,7 +10,8 @@ namespace kvilt::remote {
 inline Result<void> check_connected_here(const kvilt::detail::CreatorProcess& creator) {
     if (creator.is_current()) [[likely]]
         return {};
-    // Advising the user to reopen the store in the child would be wrong for etcd: see etcd::RpcLibrary.
+    // The message does not suggest reopening the store in the child, because that fails with etcd (see
+    // etcd::RpcLibrary).
     return failure(Errc::closed, "use store",
                    "the parent process opened the store before fork(), and its connections cannot be shared: fork "
                    "first, then open the store in each process");

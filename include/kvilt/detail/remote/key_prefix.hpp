@@ -29,8 +29,8 @@ namespace kvilt::remote {
 inline constexpr Bytes reserved_word("#kvilt:");
 inline constexpr Bytes prefix_terminator("#kvilt:keys/");
 
-// The layout record is stored at `Options::prefix` plus this key. It cannot collide with a row key, in which a
-// collection number that starts with 0xFF has eight more bytes.
+// The layout record is stored at `Options::prefix` plus this key. It cannot collide with a row key, in which the second
+// 0xFF would have to be followed by an eight-byte collection number.
 inline constexpr Bytes layout_key("\xffkvilt:m\xfflayout");
 inline constexpr Bytes plain_layout("plain");
 inline constexpr Bytes terminated_layout("terminated");
@@ -68,8 +68,8 @@ struct KeyPrefix {
     }
 };
 
-// If `key` is the layout record, the catalogue or a row of a store with a longer prefix, returns the additional bytes
-// of that prefix.
+// Recognizes a key of another store whose prefix starts with ours, provided that it is that store's layout record, its
+// catalogue or one of its rows. Returns the part of the other prefix that extends beyond ours.
 inline std::optional<Bytes> nested_prefix_of(Bytes key) noexcept {
     const std::size_t at = key.find(row_marker);
     if (at == 0 || at == Bytes::npos) return std::nullopt;
@@ -106,8 +106,8 @@ public:
                            "this version of kvilt does not recognize the store's key layout: use a newer version");
         }
         const Bytes layout = wanted == KeyLayout::terminated ? terminated_layout : plain_layout;
-        // If the user chose the layout, the record only tells other stores about this one, so a failed write is
-        // ignored.
+        // Ignore a failure to write the layout record. The user has chosen the layout explicitly, so the record is
+        // needed only to tell other stores that this one exists.
         if (!prefix.empty())
             if (const auto recorded = read(layout_key); recorded && !*recorded) static_cast<void>(record(layout));
         return result(layout);
@@ -126,7 +126,8 @@ private:
                                detected.error().os_code);
             const Result<bool> written = record(*detected);
             if (written && !*written) continue; // another client recorded it first
-            // A user without write permission, or a client of a full server, must still be able to read the store.
+            // Continue even if the layout could not be recorded because the user lacks write permission or the server
+            // is full. The store must still be readable in those cases.
             if (written || written.error().os_code == EACCES || written.error() == Errc::full)
                 return std::string(*detected);
             if (written.error() != Errc::unknown) return std::unexpected(written.error());
@@ -139,7 +140,7 @@ private:
     // Chooses the plain layout if any name under the prefix cannot be attributed to another store.
     Result<Bytes> detect(const std::string& prefix) {
         const KeyPrefix plain{prefix, true};
-        bool terminated = false; // its layout record was evicted
+        bool terminated = false; // set if the store has terminated keys, but its layout record was evicted
         bool has_candidates = false;
         std::set<std::string, std::less<>> nested;
         KVILT_TRY(list_([&](Bytes key) {

@@ -66,7 +66,8 @@ public:
     Transfer receive(char* to, std::size_t bytes_max) noexcept {
         return transfer([&] { return ::recv(descriptor_, to, bytes_max, MSG_DONTWAIT); });
     }
-    // Blocks for at most the set_wait() timeout. A signal ends the wait, because a restart would reset the timeout.
+    // Blocks for at most the set_wait() timeout. If a signal interrupts the wait, this returns EAGAIN, because
+    // restarting recv() would start the timeout over.
     Transfer receive_or_wait(char* to, std::size_t bytes_max) noexcept {
         const ssize_t bytes = ::recv(descriptor_, to, bytes_max, 0);
         if (bytes >= 0) return {static_cast<std::size_t>(bytes), 0};

@@ -28,7 +28,7 @@ public:
 
     KVILT_DECL static bool touches_catalogue(const SalvageLoss& loss);
 
-    // Whether there are orphaned rows whose catalogue entry may be among the losses.
+    // Whether some rows have no catalogue entry, and one of the losses in `report` may have contained that entry.
     KVILT_DECL bool lost(const SalvageReport& report) const;
 
     // Returns the catalogue keys and values to write, and adds the names of the affected collections to the report.

@@ -96,8 +96,9 @@ KVILT_DECL Result<void> Inventory::replay(std::uint32_t number) {
     KVILT_TRY_ASSIGN(bytes, read_file(*files_, manifest_path(number)));
     manifest = {.identity = manifest.identity};
     lists_all_files = true;
-    std::size_t applied = 0;                   // the offset of the last edit applied
-    std::size_t frame_end = FileHeader::bytes; // the end of that edit's original frame; kvilt 0.1.0 wrote no copy
+    std::size_t applied = 0; // the offset of the last edit applied
+    // The end of the last applied edit, not counting its duplicate frame. kvilt 0.1.0 wrote no duplicates.
+    std::size_t frame_end = FileHeader::bytes;
     std::size_t copy_end = FileHeader::bytes;
     for (const Frame& frame : find_frames(bytes, manifest.identity, number)) {
         const std::size_t begin = frame.kind == FrameKind::copy ? frame.synced.offset : frame.position.offset;

@@ -54,8 +54,9 @@ private:
     // A failed rotation leaves behind a second file with the same number and no frames.
     KVILT_DECL void add(SegmentNumber number, Segment segment);
 
-    // A frame's checksum depends on its segment number, which was in the lost header. So this tries all likely numbers,
-    // highest first, because a recycled file still contains frames from its earlier segments.
+    // Loads a segment file whose header is lost. The header held the segment number, which is needed to verify the
+    // frames' checksums, so all likely numbers are tried. The highest is tried first, because a recycled file still
+    // contains valid frames from the earlier segments that it held.
     KVILT_DECL Result<void> load_headerless(const std::string& path);
 
     // Returns the segments that must exist: those in the manifest, and unlisted ones that precede an existing segment.
@@ -73,8 +74,8 @@ private:
 
     KVILT_DECL void add_gap(const std::string& path, std::size_t offset, Bytes bytes);
 
-    // Attributes the missing commits up to `last` to the gaps since the last readable commit. If no commits are
-    // missing, the gaps held no records, unless the log cleaner had copied some there.
+    // Reports any commits up to `last` that are missing as lost in the gaps found since the last readable commit. If no
+    // commit is missing, those gaps can only have held records that the log cleaner had copied there.
     KVILT_DECL void close_gaps(Sequence last);
 
     FileSystem* files_;

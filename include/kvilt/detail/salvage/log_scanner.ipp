@@ -76,7 +76,8 @@ KVILT_DECL Result<void> LogScanner::load_headerless(const std::string& path) {
 }
 
 KVILT_DECL std::set<SegmentNumber> LogScanner::expected() const {
-    constexpr SegmentNumber gap_max = 64; // consecutive missing segments count as one loss anyway
+    // Long gaps need not be enumerated in full, because consecutive missing segments are reported as one loss.
+    constexpr SegmentNumber gap_max = 64;
     std::set<SegmentNumber> numbers;
     if (!inventory_->lists_all_files) return numbers;
     for (const SealedSegment& sealed : state().sealed) numbers.insert(sealed.number);

@@ -29,7 +29,8 @@ struct Layout {
 
 KVILT_DECL std::string format_of(const engine::Formats& formats, Bytes slot);
 
-// Removes the formats that depend on how a store was used, or on a shard's position, rather than on its policies.
+// Returns only the formats that are determined by the store's policies. Formats that depend on how the store was used,
+// or on a shard's position, are removed.
 KVILT_DECL engine::Formats of_composition(engine::Formats formats);
 
 // Returns the formats from any readable manifest of the store, or an empty list if there is none.
@@ -69,13 +70,14 @@ private:
     // With the wrong composition, salvage would silently skip files or write a store that cannot be opened.
     KVILT_DECL Result<void> check_composition(const Inventory& found, bool root) const;
 
-    // Called on any evidence that the original has TTLs. Dropping them would make expired values permanent.
+    // Called on any evidence that the original store has TTLs. The new store must keep them, or values that should
+    // expire would become permanent.
     KVILT_DECL Result<void> found_ttl(const std::string& directory);
 
     KVILT_DECL Result<void> copy_shard(const Inventory& original, const std::string& to);
 
-    // Partly lost cross-shard commits are kept and reported. Later commits may depend on the surviving parts, so
-    // dropping those would not restore a consistent state either.
+    // Reports the cross-shard commits of which only some parts survive. The surviving parts are kept: later commits may
+    // depend on them, so dropping them would not restore a consistent state.
     KVILT_DECL void report_partial_commits();
 
     KVILT_DECL Result<void> write_catalogue(const std::string& from);

@@ -39,9 +39,10 @@ private:
 
     KVILT_DECL std::optional<TableFile> find_listed(std::uint64_t number) const;
 
-    // Returns the sequence number up to which the WAL was flushed. A manifest that has lost its last edits looks
-    // complete. However, an SSTable gets its final name only after an edit lists it, so an unlisted SSTable reveals the
-    // loss: it is either newer than the manifest, or has replaced a listed file that is now missing.
+    // Returns the sequence number up to which the WAL was flushed, and checks whether the manifest has lost its last
+    // edits. The manifest itself looks complete in that case, but an SSTable that it does not list can reveal the loss,
+    // because an SSTable gets its final name only after an edit has listed it. Such an SSTable is either newer than the
+    // manifest, or has replaced a listed file that is now missing.
     KVILT_DECL Result<Sequence> check_manifest();
 
     KVILT_DECL Result<Sequence> highest_in(TableScanner::Table table) const;

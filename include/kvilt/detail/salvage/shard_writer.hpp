@@ -24,7 +24,8 @@ public:
     // Keys must be added in strictly ascending order.
     KVILT_DECL Result<void> add(const Record& record);
 
-    // Writes a key that is newer than all others. Call it after the last add(), again in ascending key order.
+    // Writes a record that is newer than all records passed to add(). These calls must follow the last add(), and their
+    // keys must also be in ascending order.
     KVILT_DECL Result<void> add_newest(Bytes key, Bytes value);
 
     // Syncs the files and writes the manifest. `highest` is the sequence number of the original's last commit.

@@ -62,7 +62,7 @@ private:
     std::uint64_t identity_;
     Decompressor decompressor_;
     std::optional<table_file::Footer> footer_{};
-    std::uint64_t searched_ = 0;       // every block that ends by this offset has been found
+    std::uint64_t searched_ = 0;       // all blocks that end at or before this offset have been found
     std::uint64_t taken_ = 0;          // the end of the last intact block
     std::string lost_from_{};          // the smallest key whose newest version may be in a later block
     std::deque<std::string> bodies_{}; // backs the current records

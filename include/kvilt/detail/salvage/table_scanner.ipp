@@ -89,7 +89,7 @@ KVILT_DECL bool TableScanner::complete() const {
 
 KVILT_DECL void TableScanner::add_loss(std::vector<SalvageLoss>& losses, std::optional<std::string> to) const {
     Range keys{lost_from_, std::move(to)};
-    if (!keys.empty()) // otherwise only old versions of one key are lost
+    if (!keys.empty()) // an empty range means that only old versions of one key were lost
         losses.push_back(
             {.kind = SalvageLoss::Kind::blocks, .file = table_.path, .offset = taken_, .keys = std::move(keys)});
 }

@@ -51,7 +51,8 @@ public:
             KVILT_TRY_ASSIGN(blocked, try_apply(parts, read, holds, applied));
             if (blocked == nullptr && !applied) return false;
             if (blocked == nullptr) break;
-            writing.unlock(); // the wait may depend on a transaction that needs this mutex to commit
+            // Unlock while waiting for room. We may be waiting for a transaction that needs this mutex to commit.
+            writing.unlock();
             KVILT_TRY(blocked->maintenance().wait_for_room());
             writing.lock();
         }

@@ -29,7 +29,8 @@ private:
     friend kvilt::detail::CursorBase<MergedScan>;
     using Direction = kvilt::detail::Direction;
 
-    // If `gap` is empty, every scan is either new or positioned at the end where this pass starts.
+    // Starts a pass. Without a `gap`, no seek is needed, because every shard's scan is then either new or already at
+    // the end of the range where this pass starts.
     bool start(Direction direction, std::optional<Bytes> gap) {
         reverse_ = direction == Direction::backward;
         heap_.clear();

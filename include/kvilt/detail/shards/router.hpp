@@ -133,7 +133,8 @@ public:
                 return batches_.apply(parts, read, fenced, rest);
             };
             auto committed = attempt();
-            if constexpr (expires) { // like Expiry::write(), but for all shards, so that idle ones are swept too
+            // Does what Expiry::write() does, but for all shards, so that idle shards drop their expired records too.
+            if constexpr (expires) {
                 if (!committed && committed.error() == Errc::full && drop_expired()) committed = attempt();
                 for (auto& shard : shards_) shard->expiry().after_write(batch.bytes().size() / shards_.size());
             }
@@ -263,8 +264,9 @@ public:
         return closed;
     }
 
-    // Blocks cross-shard batches, so that the copies of all shards contain the same batches. The shard with the
-    // catalogue is copied last, so that it lists every collection that has rows in the other copies.
+    // Blocks cross-shard batches during the checkpoint, so that each batch is either in all of the copied shards or in
+    // none. The shard with the catalogue is copied last, so that the catalogue lists every collection that has rows in
+    // the other copied shards.
     Result<void> checkpoint(const std::string& directory)
         requires P::on_disk
     {
@@ -326,7 +328,8 @@ private:
     }
 
     // The first write with a TTL changes the on-disk format, and shard 0 records that change for the whole store.
-    // Checkpoints are blocked meanwhile, so that none can contain a deadline without the format marker.
+    // Checkpoints are blocked during the change. Otherwise a checkpoint could contain a record with a deadline but lack
+    // the format marker.
     Result<void> enable_expiry_for(const PutOptions& options)
         requires expires
     {

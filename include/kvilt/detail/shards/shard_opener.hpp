@@ -91,8 +91,9 @@ private:
         return engine::Recovery<P>::begin(std::move(options), node.directory, disk_.environment);
     }
 
-    // Truncating one log can remove a part of a batch that another log contains, so this iterates to a fixed point. It
-    // never discards a synced write, because a write counts as synced only once all shards have been synced.
+    // Truncates each log at its first incomplete batch. That can remove parts of later batches and so make them
+    // incomplete in other logs, so the process repeats until nothing changes. It never discards a synced write, because
+    // a write counts as synced only once all shards have been synced.
     Result<void> drop_incomplete_batches() {
         for (Shard& shard : shards_) KVILT_TRY(collect(shard));
         for (bool changed = true; changed;) {

@@ -30,7 +30,8 @@ public:
     [[gnu::always_inline]] ShardId number(ShardId shard) const noexcept {
         return shard < first_shards_ ? shard : parts_[shard].number;
     }
-    // Under that prefix, the shard covers the keys in [from, to). An empty bound means unbounded.
+    // Among the keys with the prefix number(shard), the shard covers those in [from, to). An empty bound means
+    // unbounded.
     Bytes from(ShardId shard) const noexcept { return parts_.empty() ? Bytes() : Bytes(parts_[shard].from); }
     Bytes to(ShardId shard) const noexcept { return parts_.empty() ? Bytes() : Bytes(parts_[shard].to); }
 

@@ -48,9 +48,9 @@ inline Result<void> check_fits_ring(Bytes key, Bytes value) {
     return {};
 }
 
-// The key under which the target stores the progress of a copy. It cannot collide with a map's rows, because a number
-// below 248 is never encoded with the byte 0xF8. The field names of CopyState are part of the format: see
-// docs/formats/maps.md.
+// The key under which the target stores the progress of a copy. It cannot be mistaken for a row key, because it would
+// encode the map number 0 in a two-byte form that is used only for numbers from 248 up. The field names of CopyState
+// are part of the format: see docs/formats/maps.md. docs/formats/maps.md.
 inline constexpr Bytes copy_state_key("\xffkvilt:m\xf8\0", 10);
 
 struct CopyState {
@@ -219,10 +219,11 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
 
 // ---- writing
 
-// Writes records from another store, with their deadlines. If the target can commit batches of any size, the progress
-// state goes into the same batch as the records. Every batch then includes a write to the state's shard, so a power
-// failure cannot keep a later state while losing an earlier batch. Otherwise the state is written after the records,
-// and a crash causes some of them to be written again, which is harmless.
+// Writes records from another store, with their deadlines, and saves the progress of the copy. If the target can commit
+// batches of any size, the progress is saved in the same batch as the records. Every batch then writes to the shard
+// that holds the progress, so the progress that survives a power failure is never ahead of the records. On other
+// targets, the progress is saved after the records. A crash then causes some records to be written again, which is
+// harmless.
 template <class S>
 class CopyTarget {
     using Backend = BackendOf<S>;
@@ -333,7 +334,8 @@ private:
         records.for_each([&](const LogRecord& record) { has_deadlines |= !record.stamp().empty(); });
         return has_deadlines ? begin_deadlines() : Result<void>();
     }
-    // The first TTL in an on-disk store changes the store's format.
+    // Prepares the target for values with a TTL. An on-disk store has to change its format before it stores the first
+    // one.
     Result<void> begin_deadlines() {
         if constexpr (!S::template has<Capability::expires>)
             return failure(Errc::incompatible, "copy store",

@@ -150,8 +150,9 @@ public:
 
     // ---- migration
 
-    // If the previous call failed only while retrying missed keys, this one resumes with them. Otherwise it makes a
-    // full pass over all keys, because other processes may have missed keys that we do not know about.
+    // Copies all keys to the second store. If the previous call finished its pass and failed only while retrying missed
+    // keys, this call just retries those keys. Otherwise it makes a full pass, because other processes may have missed
+    // keys that we do not know about.
     Result<CopyProgress> copy(const CopyOptions& options) {
         const detail::RunningCallback in_first(
             detail::identity_of(detail::BackendAccess::backend(from_))); // for options.on_progress
@@ -199,13 +200,14 @@ private:
         }
     };
 
-    // Propagates a key, or records it for later (invariants 2 and 3). `unsure` means that the outcome of the write to
-    // the first store is unknown.
+    // Copies the key's current value to the second store. If that fails, or if `unsure` is set, remembers the key for a
+    // later retry (invariants 2 and 3). `unsure` means that the outcome of the write to the first store is unknown.
     void propagate_or_record(Bytes key, bool unsure = false) {
         std::string copy(key);
         const Result<void> passed = propagate(copy);
         if (passed && !unsure) return;
-        unsure = unsure || passed.error() == Errc::unknown; // the second store may still change
+        // A write to the second store with an unknown outcome may also still take effect.
+        unsure = unsure || passed.error() == Errc::unknown;
         const std::lock_guard lock(mutex_);
         std::set<std::string>& keys = unsure ? unsure_ : missed_;
         if (keys.size() < missed_max)
@@ -299,7 +301,7 @@ private:
     std::set<std::string> unsure_{};
     std::atomic<std::uint64_t> lost_{0};    // see invariant 4
     std::optional<std::uint64_t> copied_{}; // the value of lost_ when the last complete pass started
-    bool resumes_ = false;                  // that pass still has missed keys to retry
+    bool resumes_ = false;                  // the last complete pass still has missed keys to retry
 };
 
 } // namespace kvilt::collections

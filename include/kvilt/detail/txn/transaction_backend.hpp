@@ -40,8 +40,8 @@ class TransactionBackend {
     static constexpr bool ordered = Provides<Base, Capability::ordered_keys>;
 
 public:
-    // A read point is the transaction's single snapshot, plus the writes that it had made when the read point was
-    // taken.
+    // A read point consists of the transaction's snapshot, which never changes, and the writes that the transaction had
+    // made by the time the read point was taken.
     using ReadPoint = WriteSet::Reader;
     using ScanCursor = TransactionScan<Base, typename Base::ScanCursor, false>;
     using ShardCursor = TransactionScan<Base, ShardCursorOf<Base>, true>;
@@ -99,7 +99,7 @@ public:
         return same;
     }
 
-    // These two functions erase keys individually, so the ranges become part of the read set.
+    // These two functions scan the ranges and erase each key that they find, so the ranges become part of the read set.
     Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options)
         requires ordered
     {
@@ -163,7 +163,8 @@ public:
 
     // ---- TTL
 
-    // Decides once, for a row and all of its index entries, whether the TTL has already elapsed.
+    // Returns the deadline, or WriteSet::expired if the TTL has already elapsed. Deciding this here, once, ensures that
+    // a row and all of its index entries are treated alike.
     Result<Deadline> deadline_of(const PutOptions& options)
         requires expires
     {
@@ -243,7 +244,8 @@ private:
 
     [[no_unique_address]] Monitor monitor_; // outlives commit_, so that hooks run after its locks are released
     const Store* store_;
-    mutable typename Base::Committer commit_; // mutable because reads update it, like the next two fields
+    // This field and the next two are mutable because reads update them.
+    mutable typename Base::Committer commit_;
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
     Batch fences_{};                            // holds only fences, never records

@@ -39,7 +39,8 @@ concept ErrorLike = std::same_as<T, Error> || std::same_as<T, Errc> || std::same
                     };
 
 // True if a T can carry an error that flatten() would miss, either directly or inside an optional, variant, pair or
-// tuple. Containers are treated as data, since they may be something like a list of rows that an import skipped.
+// tuple. A container of errors does not count, because it may be an ordinary result, such as a list of the rows that an
+// import skipped.
 template <class T>
 struct HidesError : std::bool_constant<ErrorLike<T>> {};
 template <template <class...> class Wrapper, class... Parts>
@@ -86,7 +87,8 @@ struct OutcomeOf<T> {
     using Own = std::remove_cvref_t<decltype(std::declval<T&>().error())>;
     using type = std::expected<typename Inner::value_type, typename JoinedError<Own, typename Inner::error_type>::type>;
 };
-// HasClearOutcome rejects this type. The specialization exists so that its diagnostic is the first compiler error.
+// HasClearOutcome rejects this type with a helpful message. This specialization only prevents other compiler errors
+// from appearing before that message.
 template <class E>
 struct OutcomeOf<std::unexpected<E>> {
     using type = Result<void>;

@@ -62,7 +62,8 @@ private:
     bool reverse() const noexcept { return direction_ == Direction::backward; }
     bool before(Bytes a, Bytes b) const noexcept { return reverse() ? b < a : a < b; }
 
-    // Starts a pass. If `gap` is empty, the stored cursor must be new or already at the pass's starting end.
+    // Starts a pass. Without a `gap`, the store's cursor is not repositioned, so it must be new or already at the end
+    // of the range where the pass starts.
     bool start(Direction direction, std::optional<Bytes> gap) {
         if (!stored_) open_stored();
         direction_ = direction;
@@ -148,7 +149,8 @@ private:
     }
 
     void remember(const Run& run) {
-        if (source_.own.at() != source_.writes->last()) return; // the transaction may have put a key there since
+        // If the transaction has written anything since this scan was created, the range may no longer be empty.
+        if (source_.own.at() != source_.writes->last()) return;
         std::string from(reverse() ? run.last : run.first);
         std::string to = WriteSet::EmptyRanges::after(reverse() ? run.first : run.last);
         if (run.at_start && !reverse()) from = pass_.from;
@@ -166,7 +168,7 @@ private:
     void step_stored() { stored_valid_ = step(*stored_, direction_); }
 
     // Seeks within the write set. A forward scan moves to the first key at or after `gap`, and a reverse scan moves to
-    // the last key before it. If `gap` is empty, it sorts after every key.
+    // the last key before it. An empty `gap` stands for the position after the last key.
     void seek_own(std::optional<Bytes> gap) {
         const auto& writes = source_.writes->writes();
         at_ = gap ? writes.lower_bound(*gap) : writes.end();
@@ -196,8 +198,9 @@ private:
     Range pass_{};                   // the part of range_ that the current pass covers
     std::optional<Cursor> stored_{}; // covers range_; opened on the first step
     WriteSet::EmptyRanges* empty_ = nullptr;
-    engine::ReadSet::RangeRef read_{};       // the range that the current pass has observed
-    WriteSet::Writes::const_iterator at_{};  // the boundary between own_ and the entry that follows it in scan order
+    engine::ReadSet::RangeRef read_{}; // the range that the current pass has observed
+    // The position in the write set: the boundary between own_ and the next entry in scan order.
+    WriteSet::Writes::const_iterator at_{};
     const Entry* own_ = nullptr;             // the next key of the write set within the pass
     const WriteSet::Write* shown_ = nullptr; // set while the current entry comes from the write set
     bool stored_valid_ = false;

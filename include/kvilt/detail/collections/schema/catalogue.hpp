@@ -23,8 +23,8 @@ struct StoredEntry {
     CatalogueEntry entry{};
     std::string key{};
     std::optional<std::string> bytes{};
-    // The highest generation that this process had seen before the read, if known. It exceeds the entry's generation if
-    // the catalogue has since been overwritten or evicted.
+    // The highest generation of this entry that the process had seen before the read, if known. It can be higher than
+    // the generation in `entry` if the catalogue has been overwritten or evicted in the meantime.
     std::uint64_t newest = 0;
 };
 
@@ -163,8 +163,9 @@ private:
         return {};
     }
 
-    // Rows must be durable before an entry records that they have all been processed. A checkpoint copies the shards
-    // one by one and the catalogue last, so we also wait for any running checkpoint, which may have missed these rows.
+    // Called before a catalogue entry records that all rows have been processed. Makes the rows durable, and waits for
+    // any running checkpoint to finish. A checkpoint copies the shards one by one and the catalogue last, so it could
+    // otherwise combine the new entry with rows from before the processing.
     template <class S>
     static Result<void> settle_shards(void* backend) {
         if constexpr (Provides<BackendOf<S>, Capability::type_erased> ||

@@ -19,8 +19,8 @@ inline Result<StoredEntry> with_entry(StoredEntry&& stored, Result<CatalogueEntr
     return std::move(stored);
 }
 
-// Whether going from `before` to `after` may record that a pass over the rows has finished, in which case the rows must
-// be durable first. Adding a collection or a schema records no such thing.
+// Whether changing the entry from `before` to `after` might mark a pass over the rows as finished. If so, the rows must
+// be made durable before the entry is written. Merely adding a collection or a schema returns false.
 inline bool describes_rows(const CatalogueEntry& before, const CatalogueEntry& after) {
     const auto is_retired = [](const CatalogueSchema& schema) { return schema.state == SchemaState::retired; };
     return !before.upgrader.empty() || before.staging != 0 || before.garbage.size() > after.garbage.size() ||
@@ -142,8 +142,8 @@ KVILT_DECL Result<void> Catalogue::change_root(const std::function<void(Catalogu
     for (;;) {
         KVILT_TRY_ASSIGN(stored, read_root());
         CatalogueRoot& root = stored.root;
-        // Names are append-only, and a full page is written out before the next append, so concurrent writers of a page
-        // always write the same contents.
+        // Two writers may write the same page concurrently. That is harmless, because they write the same contents:
+        // names are only ever appended, and a full page is written out before the next name is added.
         if (root.names.size() >= page_names) {
             const std::string key = page_key(root.pages++);
             const std::string page(ValueBytes<std::vector<std::string>>{std::exchange(root.names, {})});
@@ -198,9 +198,10 @@ inline void merge_into(CatalogueRoot& root, const CatalogueRoot& other) {
     merge_into(root.names, other.names);
 }
 
-// A collection's number is derived from its name, so both entries describe the same rows, and the result must list the
-// schemas of both. If they disagree on the kind or key type, the later generation wins, and the program that wrote the
-// other entry can no longer open the collection. Rings have no indexes, upgrades or drops to merge.
+// Merges two conflicting catalogue entries for the same name on a ring. A collection's number is derived from its name,
+// so both entries describe the same rows, and the result must list the schemas of both. If the entries disagree on the
+// kind or key type, the later generation wins, and the program that wrote the losing entry can no longer open the
+// collection. Rings have no indexes, upgrades or drops to merge.
 inline void merge_into(CatalogueEntry& entry, CatalogueEntry other) {
     if (other.generation > entry.generation) std::swap(entry, other);
     if (entry.kind.empty() || entry.kind != other.kind || entry.key != other.key || entry.number != other.number ||

@@ -75,7 +75,7 @@ struct CatalogueEntry {
     std::vector<CatalogueDefault> defaults{};
     std::string upgrader{};               // the signature of the program whose upgrade is not yet published
     std::uint64_t staging = 0;            // the number of the staging area for migrated rows, or 0
-    std::vector<std::uint64_t> garbage{}; // key prefix numbers whose keys still have to be erased
+    std::vector<std::uint64_t> garbage{}; // the numbers of key prefixes whose keys must still be erased
 
     KVILT_DECL Stage stage() const noexcept;
     // Returns the position in `schemas`, or schemas.size() if there is no match.
@@ -101,7 +101,8 @@ struct CatalogueRoot {
     std::vector<std::string> dropping{};  // names whose entries may have garbage
     std::vector<std::uint64_t> garbage{}; // inherited from a LegacyList
     std::string importing{};              // an encoded LegacyList whose import is unfinished
-    std::uint64_t first_generation = 0;   // the generation of a name with no entry; raised by salvage
+    // The generation assumed for a name that has no entry yet. Salvage raises it.
+    std::uint64_t first_generation = 0;
 };
 
 // ---- keys

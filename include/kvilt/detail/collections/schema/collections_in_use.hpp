@@ -57,7 +57,8 @@ private:
     };
 
     std::mutex mutex_{};
-    std::map<std::uint64_t, State> collections_{}; // never shrinks: a slow open() may still hold an old entry
+    // Elements are never removed, because a slow open() may still be working with an old catalogue entry.
+    std::map<std::uint64_t, State> collections_{};
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
 };
 

@@ -38,8 +38,8 @@ struct Declaration {
     std::vector<Conversion> conversions;
     bool maintains_indexes = false; // the store can commit a row together with index entries
     bool is_shared = false;         // other processes may change the catalogue
-    // Set only if the program has unnumbered conversions, so that programs without any do not link the code for them.
-    // See conversion.hpp.
+    // Set only if the program declares unnumbered conversions (see conversion.hpp), so that other programs do not link
+    // the code that handles them.
     Result<void> (*assign_stages)(CatalogueEntry&, const Declaration&) = nullptr;
 
     // Returns a string that is identical for programs that write the same rows and index entries.

@@ -27,7 +27,8 @@ inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
     const CatalogueSchema& schema = entry.schemas[position];
     const Fit as_present = fit_of(schema.shape, present);
     Fit as_any = Fit::unreadable;
-    Fit as_earlier = Fit::unreadable; // best fit with an argument type recorded before `schema`
+    // The best fit between `schema` and any function argument type that the catalogue recorded before it.
+    Fit as_earlier = Fit::unreadable;
     Fit as_later = Fit::unreadable;
     for (const Conversion* function : functions) {
         if (function->from.text == schema.shape) return true;
@@ -42,7 +43,8 @@ inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
     if (as_present == Fit::unreadable) return true;
     const bool fits_present = as_present == Fit::lossless;
     if (as_later == Fit::lossless || (as_later == Fit::lossy && !fits_present)) return true;
-    // If kvilt 0.6.0 recorded this schema after the argument type, its rows may already have been converted.
+    // Handle a schema that was recorded after the function's argument type. If kvilt 0.6.0 recorded it and it fits the
+    // current type, its rows may already have been converted.
     if (as_earlier == Fit::lossless && !(schema.imported && fits_present)) return true;
     if (as_earlier == Fit::lossy && schema.imported && fits_present) return false;
     if (schema.state == SchemaState::retired) return true;
@@ -67,7 +69,8 @@ KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& 
                                                                   : precedes(entry, n, fresh, program.type.text));
         if (!stays) ++schema.conversion;
     }
-    // Record the argument types even though no row has them, so that later programs treat these functions as applied.
+    // Add the functions' argument types to the catalogue, even if no row has those types. This tells later programs
+    // that the functions have been applied.
     for (const Conversion* function : fresh)
         if (entry.find_schema(function->from.text, 0) == entry.schemas.size())
             entry.schemas.push_back({function->from.text, 0, newest.second, SchemaState::retired});
@@ -159,8 +162,8 @@ private:
         entry.number = derive_number(entry, "rows");
         entry.key = program.key;
         KVILT_TRY_ASSIGN(target, plan(entry));
-        // Indexes are not created here but built later, as an upgrade. Rows may already exist if the store was salvaged
-        // and only its catalogue entry was lost.
+        // Create the entry without indexes, and build them afterwards as an upgrade. The collection is not necessarily
+        // empty: a salvaged store may have kept the rows while losing their catalogue entry.
         KVILT_TRY_ASSIGN(created, catalogue_.replace(stored_, std::move(target)));
         has_created_ = created;
         return false;
@@ -176,15 +179,17 @@ private:
             const CatalogueIndex* const found = target.find_index(own);
             return found != nullptr && found->state == IndexState::readable;
         });
-        // Cleaning up after a migration, or after another program's upgrade, must not make open() fail on a full disk.
+        // Whether the only work left is to clean up after a migration or after another program's upgrade. If so, a full
+        // disk must not make open() fail.
         const bool cleans_up = base.upgrader.empty() && (base.staging != 0 || !stored_.entry.upgrader.empty());
         Result<bool> done = advance(base, target, has_indexes);
         if (!done && has_indexes && (done.error() == Errc::read_only || (cleans_up && done.error() == Errc::full)))
-            return true; // readable, but writes may fail
+            return true; // open anyway: reads will work, although writes may fail
         return done;
     }
 
-    // Enforces invariant 5. A newly created entry is exempt: the source's entry overwrites it before any rows arrive.
+    // Enforces invariant 5 by failing on a replica. The check is skipped if this open() created the catalogue entry,
+    // because replication will overwrite that entry with the source store's before any rows arrive.
     Result<void> check_not_replica() const {
         KVILT_TRY_ASSIGN(is_replica, catalogue_.is_replica());
         if (!is_replica || has_created_) return {};
@@ -236,7 +241,8 @@ private:
         } else if (!target.garbage.empty() && work_.erase != nullptr && !std::exchange(has_erased_, true)) {
             static_cast<void>(erase_garbage(catalogue_, stored_, work_)); // on error, the next open() resumes
         } else {
-            KVILT_TRY(catalogue_.make_durable()); // another thread may have written the entry just now
+            // Sync even though we changed nothing, because another thread may have just written the entry.
+            KVILT_TRY(catalogue_.make_durable());
             return true;
         }
         return false;
@@ -279,17 +285,17 @@ private:
         return replaced;
     }
 
-    // If the upgrade has filled the disk, the store accepts only erases, so we must erase the upgrade's keys before we
-    // can record the cancellation. That is safe only if no other thread or process can still publish the upgrade. If
-    // the upgrade is attempted again, it rewrites the keys.
+    // Erases the keys of an upgrade that has filled the disk. A full store accepts only erases, so this must happen
+    // before the cancellation can be recorded. Erasing first is safe only if no other thread or process can still
+    // publish the upgrade. If the upgrade is attempted again, it writes the keys anew.
     bool make_room(const std::vector<std::uint64_t>& garbage) {
         if (program_->is_shared) return false;
         use_ = exclusive_ = nullptr;
         const auto alone = catalogue_.in_use()->add(stored_.entry.number, "cancel " + signature_, true);
         const auto current = catalogue_.find(program_->name);
         if (!alone || !current || current->bytes != stored_.bytes) return false;
-        // The staged rows are erased last. If we are interrupted, the next attempt needs them to find the index entries
-        // that it has to replace.
+        // The staged rows are erased last. If this loop is interrupted, the next attempt at the upgrade needs those
+        // rows to find the index entries that must be replaced.
         for (const std::uint64_t number : garbage)
             if (!work_.erase(work_, number) || !catalogue_.make_durable()) return false;
         return true;
@@ -310,7 +316,8 @@ private:
             KVILT_TRY(catalogue_.replace(stored_, std::move(target)));
             return {};
         }
-        // If the entry has changed, the error may come from another process's cleanup rather than from the rows.
+        // If the catalogue entry has changed, ignore the error and start over. It may have been caused by another
+        // process's cleanup rather than by the rows.
         if (!working->fence.holds() || abandon() == false) return {};
         return built;
     }

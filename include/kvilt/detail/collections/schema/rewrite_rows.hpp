@@ -10,8 +10,9 @@
 
 namespace kvilt::collections {
 
-// Each of these templates has a single instantiation, which kvilt::compiled provides. If they were inline functions,
-// every header-only translation unit that includes a map would compile them, although few programs call them.
+// The functions below are templates only to save compile time. Few programs call them, but as inline functions they
+// would be compiled by every header-only translation unit that includes a map. Each has a single instantiation, which
+// kvilt::compiled provides.
 
 // Implementations of the RowWork steps.
 template <class Backend = RowBackend>

@@ -63,7 +63,8 @@ private:
         const std::string staged_key = staging_ + std::string(row_key);
         std::optional<std::string> staged;
         if (table_.entry.staging != 0 && table_.history->needs_function(commit.stored())) {
-            // An interrupted attempt may have staged this row using a function that has since been fixed.
+            // If an interrupted attempt has already staged this row, replace that version and its index entries. The
+            // migration function may have been fixed since then.
             KVILT_TRY_ASSIGN(found, read(staged_key));
             staged = std::move(found);
             if (staged) {
@@ -76,7 +77,8 @@ private:
             commit.put(staged_key, row);
         }
         for (std::size_t n = 0; n < after.size(); ++n) {
-            if (before[n] == after[n]) before[n] = {}; // a cancellation may have erased the entry
+            // Rewrite even an unchanged entry, because a cancelled upgrade may have erased it.
+            if (before[n] == after[n]) before[n] = {};
             if (indexes_[n]->state == IndexState::building)
                 KVILT_TRY(commit.change_entry(table_.entry, *indexes_[n], before[n], after[n]));
         }
@@ -180,7 +182,7 @@ Result<void> move_staged_rows(const RowWork& work, const Definition& table) {
 template <class Backend>
 Result<void> erase_number(const RowWork& work, std::uint64_t number) {
     Backend backend(*work.backend);
-    for (const Bytes marker : {row_marker, table_marker}) // we do not know which marker the number uses
+    for (const Bytes marker : {row_marker, table_marker}) // the number may belong to a map or to a table
         for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
             KVILT_TRY(erase_rows_of_shard(backend, shard, prefix(row_prefix(number, marker))));
     return {};

@@ -16,7 +16,7 @@ public:
 
     using ErasedOperations::ErasedOperations;
 
-    // Callers interpret any stamp as a TTL deadline, so the stamps of other conflict policies are hidden from them.
+    // Clears the record's stamp unless it is a TTL deadline, because callers assume that every stamp is one.
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         return ErasedOperations::read(key, at, [&](Record record) {
@@ -26,7 +26,8 @@ public:
     }
 };
 
-// Returns an AnyBackend for a RowBackend, or a reference to the one that `backend` already has.
+// Returns the AnyBackend through which a RowBackend calls `backend`. This is a new adapter or, if `backend` is already
+// type-erased, a reference to its existing AnyBackend.
 template <class B>
 decltype(auto) erase_type(B& backend) {
     if constexpr (Provides<B, Capability::type_erased>)

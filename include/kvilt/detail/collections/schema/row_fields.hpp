@@ -84,7 +84,8 @@ inline std::optional<std::string> translate_field(std::string_view from, Bytes v
     const auto older = typed::SchemaTree::parse(std::string(from));
     const auto newer = typed::SchemaTree::parse(std::string(to));
     if (!older || !newer || to.contains('{')) return std::nullopt;
-    // Both schemas may come from a corrupt catalogue. A huge array of empty elements would loop without reading input.
+    // Reject schemas with empty elements. Either schema may come from a corrupt catalogue, and translating a huge array
+    // of empty elements would keep looping without consuming any input.
     if (from.contains("()") || from.contains(" 0)") || from.contains(" 00")) return std::nullopt;
     const auto translation = typed::SchemaResolver().resolve(*older, *newer);
     std::string translated;
@@ -208,8 +209,9 @@ public:
     std::string shape{};
     std::string body{};
 
-    // `as_read` is `stored` as the program saw it. Fails with Errc::incompatible if the program changed a container
-    // whose elements have unknown fields, because there is no way to tell which new element they belong to.
+    // Merges one field. `stored` is its value in the store, `as_read` is that value as the program saw it, and
+    // `written` is the program's new value. Fails with Errc::incompatible if the program changed a container whose
+    // elements have unknown fields, because there is no way to tell which new element should get which of those fields.
     Result<void> merge(const Field& stored, Bytes as_read, const Field& written) {
         if (fit_of(stored.part->text, written.part->text) == Fit::lossless) return take(written);
         const auto is_struct = [](const Field& one) { return one.part->text.starts_with('{'); };
@@ -241,7 +243,8 @@ public:
 
 private:
     Result<void> take(const Field& field) {
-        // A back reference to an enclosing struct would mean something else in the merged schema.
+        // Reject a field whose schema refers back to an enclosing struct. In the merged schema, that reference would
+        // point to a different type.
         if (field.part->text.contains('^') && !typed::SchemaTree::parse(std::string(field.part->text)))
             return cannot_keep(field);
         shape += field.part->text;

@@ -189,7 +189,8 @@ private:
         return failure(row->shape.empty() ? Errc::gap : route->error().code, "decode row", route->error().subject);
     }
 
-    // A converted row stays under its old key, so changing a key field would make it impossible to find or update.
+    // Fails if a conversion has changed a key field. The converted row stays under its old key, so it could then no
+    // longer be found or updated.
     Result<void> check_key_stays(const Located& stored, Bytes converted) const {
         KVILT_TRY_ASSIGN(before, split_fields({&stored.route->source.root(), stored.row.body}));
         KVILT_TRY_ASSIGN(after, split_fields({&known_[own_].route->source.root(), converted}));
@@ -256,8 +257,9 @@ private:
                      conversion == nullptr && resolver.drops_fields()};
     }
 
-    // A conversion function never sees a field that its argument type lacks. If the function's result type or the
-    // program's type has that field, losing the stored value is almost certainly a mistake, so this fails.
+    // Fails if converting rows of schema `shape` would lose a field that is still needed. That happens if the
+    // conversion function's argument type lacks a stored field, although the function's result type or the program's
+    // type has it. The function never sees the stored value in that case, which is almost certainly a mistake.
     Result<void> check_nothing_bypasses(const Conversion& conversion, const std::string& shape) const {
         const auto passed = field_paths(conversion.from.text);
         auto wanted = field_paths(conversion.to);
@@ -298,8 +300,9 @@ private:
                       ": pass it to open()");
     }
 
-    // Prefers the function for exactly this schema, then the function for a later schema in the same stage, and finally
-    // any function that fits.
+    // Chooses the unnumbered conversion function for rows of `schema`. The first choice is a function that takes
+    // exactly this schema, the second is one that takes a later schema of the same stage, and the last is any function
+    // that fits.
     Result<const Conversion*> unnumbered_for(const CatalogueSchema& schema) const {
         const std::size_t count = entry_.schemas.size();
         const std::size_t first = entry_.find_schema(schema.shape, 0);

@@ -103,7 +103,8 @@ public:
     }
 
     ExpiringReadPoints list() const {
-        const Deadline until = expired_until(); // read first; snapshots taken later have later times
+        // Read this before listing the snapshots. A snapshot taken in between has a later time, so `until` stays valid.
+        const Deadline until = expired_until();
         return {Base::list(), until};
     }
 

@@ -63,7 +63,8 @@ public:
     void start() {
         if constexpr (P::on_disk) {
             if (state_.options.read_only) return;
-            if (make_room()) maintenance_.catch_up(); // recovery counted expired records as live
+            // Recovery counts expired records as live data, so drop them now.
+            if (make_room()) maintenance_.catch_up();
         }
         if constexpr (has_timer) {
             timer_ = state_.disk.environment.executor->start([this] { tick(); });

@@ -68,7 +68,8 @@ public:
         return {};
     }
 
-    // Returns the time rounded down to a millisecond, so that most calls only read the shared cache line.
+    // Returns the time, rounded down to a millisecond. The shared value then changes only once per millisecond, so most
+    // calls read its cache line without writing to it.
     Deadline now() {
         if (!started()) return 0;
         const Deadline wall = round(to_us(clock_->wall_time()));
@@ -88,9 +89,9 @@ private:
     static constexpr std::size_t copy_bytes = 512; // one sector, which a device writes atomically
     static constexpr std::size_t file_bytes = 2 * copy_bytes;
 
-    // Two upper bounds on the times that now() has returned. `time` is always valid. `at_boot` plus the current
-    // monotonic time is a much tighter bound, but is valid only until a reboot. It lets a process pick up where a
-    // killed one left off.
+    // Two upper bounds on the times that now() has returned. The first, `time`, is always valid. The second is
+    // `at_boot` plus the current monotonic time. It is much tighter, but valid only until the next reboot. After a
+    // process has been killed, the second bound lets the next process resume the clock where it stopped.
     struct Stored {
         Deadline time = 0;
         std::uint64_t boot_id = 0; // 0 if `at_boot` is not set
@@ -121,15 +122,16 @@ private:
             if (stored_.boot_id == 0 || leaped || exact_ + tick_us < bound) stored_.at_boot = exact_ + tick_us - ticks_;
             stored_.boot_id = boot_id_;
             stored_.time = exact_ + ahead_us;
-            // A failure is ignored. Expired records could then reappear only if the system clock is also set back.
+            // Ignore a failed write. It could make expired records reappear only if the system clock were also set
+            // back.
             (void)write(*file_, stored_);
         }
         last_.store(round(exact_), std::memory_order_release);
         return round(exact_);
     }
 
-    // Resumes from the state of a killed process. If the monotonic clock turns out to have a different origin, the
-    // error is at most `ahead_us`.
+    // Resumes from the state that a killed process left behind. The result is clamped, so it is off by at most
+    // `ahead_us` even if the monotonic clock now has a different origin.
     void resume_from(const Stored& stored) noexcept {
         stored_ = stored;
         ticks_ = to_us(clock_->monotonic_time());

@@ -52,9 +52,9 @@ public:
         return clean_and_make_room(body_bytes, grows);
     }
 
-    // Scans at least `bytes` of the oldest segments, never including the active one. A frame that one call has verified
-    // is not trusted by the next, which may come days later. Each call therefore scans every frame that it verifies,
-    // even if that exceeds `bytes`.
+    // Scans at least `bytes` of the oldest segments, but never the active segment. The next call may come days later,
+    // so it cannot rely on the checksums that this call has verified. To avoid wasting that work, each call scans all
+    // the frames that it has verified, even if they exceed `bytes`.
     Result<void> step(std::size_t bytes) KVILT_REQUIRES(writer_lock) {
         std::size_t scanned = 0;
         for (std::uint32_t verified_end = 0; scanned < bytes || cursor_.offset < verified_end;) {
@@ -92,14 +92,15 @@ public:
             const detail::MutexLock lock(state_.writer);
             if (scanned_.empty()) return {};
             numbers = scanned_;
-            // The scanned segments do not need to be synced, but all others do. Recovery truncates the log at the first
-            // gap, and would lose any copies after it.
+            // The scanned segments need no sync, but all others do, even if they hold no copies. Recovery truncates the
+            // log at the first gap, so an unsynced segment could cause the copies after it to be lost.
             const std::vector<SegmentNumber> kept = order_.requeued();
             const bool older_stay = !kept.empty() || (cursor_.number != 0 && cursor_.number <= order_.cleaned_up_to());
             copied_to = older_stay ? 0 : std::max(copied_to, order_.cleaned_up_to() + 1);
             sealed = unlisted_segments(state_, kept);
         }
-        if constexpr (!P::Threads::many) state_.counters.stalls.fetch_add(1); // the writer waits for the sync
+        // With a single thread, the writer itself waits for the sync, so count it as a stall.
+        if constexpr (!P::Threads::many) state_.counters.stalls.fetch_add(1);
         // After the sync, every commit up to this sequence is durable, even if its records have left the log.
         const Sequence settled = state_.published.load();
         KVILT_TRY(state_.sync_log(copied_to));
@@ -111,7 +112,8 @@ public:
             return state_.health.enter_read_only(std::move(edited).error());
         }
         {
-            // In the meantime, writers can only have appended to scanned_.
+            // Writers may have appended to scanned_ in the meantime, but the segments just freed are still at its
+            // front.
             const detail::MutexLock lock(state_.writer);
             scanned_.erase(scanned_.begin(), scanned_.begin() + static_cast<std::ptrdiff_t>(numbers.size()));
         }
@@ -120,8 +122,8 @@ public:
         return {};
     }
 
-    // Removes a published tombstone from the index, where it is equivalent to no entry. It stays in the log until all
-    // older segments have been freed.
+    // Removes a published tombstone from the index, because there a missing entry has the same effect. The tombstone
+    // stays in the log until all older segments have been freed.
     [[gnu::noinline]] void drop_tombstone(LogRecord& tombstone) noexcept KVILT_REQUIRES(writer_lock) {
         if (is_newest(tombstone)) // otherwise the same batch rewrote the key
             state_.active->index.erase(&tombstone);
@@ -209,8 +211,8 @@ private:
         return rotate(body_bytes, grows ? ReservedSpaceUse::puts : ReservedSpaceUse::erases);
     }
 
-    // Lets the first write append to the segment that recovery reopened. As with a new segment, the full reserve must
-    // be in place first.
+    // Tries to let the first write append to the segment that recovery reopened, instead of starting a new segment.
+    // Either way, the reserved disk space must be fully allocated first.
     bool continue_reopened(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
         const std::size_t whole = sizes_.reserve_bytes();
@@ -225,7 +227,8 @@ private:
     static constexpr std::size_t check_bytes = 4096;
 
     // Evicts records until there is room for another segment. Two passes over the log are enough, because the first
-    // clears every reference bit. Segments that readers can still see are freed later.
+    // pass clears every record's reference bit, and the second can then evict any record. Segments that readers can
+    // still see are freed later.
     Result<void> evict(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         state_.free_ready();
         const std::size_t budget = state_.options.memtable.bytes_max;
@@ -240,8 +243,9 @@ private:
         return {};
     }
 
-    // A frame that is large relative to the store gets a segment of its own, so that the cleaner can avoid copying it
-    // (see stays_in_place()). On a full device, the active segment accepts only frames that do not grow the data.
+    // Returns true if a frame may be appended to the active segment. A frame that is large relative to the store needs
+    // a segment of its own, so that the cleaner can avoid copying it (see stays_in_place()). On a full device, the
+    // active segment accepts only frames that do not grow the data.
     bool fits(std::size_t body_bytes, bool grows = true) const noexcept KVILT_REQUIRES(writer_lock) {
         return (body_bytes <= frame_bytes_max_ || (device_full_ && !grows)) && state_.log->room() >= body_bytes;
     }
@@ -252,7 +256,8 @@ public:
     Result<void> rotate(std::size_t body_bytes, ReservedSpaceUse use = ReservedSpaceUse::copies)
         KVILT_REQUIRES(writer_lock) {
         state_.epochs.collect(); // memory that the index has retired counts as used until collected
-        state_.free_ready();     // needed here too, because writers may never rotate
+        // Free segments here too, because the writers, which normally do so when they rotate, may never rotate.
+        state_.free_ready();
         const auto used = state_.log->segments();
         reserve_for_free();
         if constexpr (P::durable)
@@ -307,9 +312,9 @@ private:
         return false;
     }
 
-    // Returns true if the victim consists of a few large records, all of them live. Copying it would cost as much as
-    // the original write and gain nothing, so it stays in place. CleaningOrder relies on such a segment containing no
-    // records that a tombstone already hides.
+    // Returns true if the victim segment should stay in place because it consists of a few large records, all of them
+    // live. Copying it would cost as much as the original write and gain nothing. Requiring all records to be live also
+    // ensures that no existing tombstone hides any of them, which CleaningOrder relies on.
     bool stays_in_place() KVILT_REQUIRES(writer_lock) {
         const std::size_t records_max =
             P::evicting ? 1 : state_.log->used_bytes(cursor_.number) / sizes_.large_bytes_min();
@@ -329,8 +334,8 @@ private:
         schedule_free(number);
     }
 
-    // Preallocates so that schedule_free() cannot fail. A segment that was never freed would reappear during recovery,
-    // without the tombstones from later segments.
+    // Preallocates memory so that schedule_free() cannot fail. If it did, the segment would never be freed. Recovery
+    // would then replay its records, although the later segments with their tombstones may be gone.
     void reserve_for_free() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable)
             scanned_.reserve(scanned_.size() + 1);
@@ -351,8 +356,8 @@ private:
         }
     }
 
-    // Verifies the frames that cover the next `bytes` of the victim, and returns the end of the last one. An error can
-    // leave the cursor in the middle of a frame, in which case verification restarts from its previous starting point.
+    // Verifies the frames that cover the next `bytes` of the victim, and returns the end of the last one. If an earlier
+    // error left the cursor in the middle of a frame, verification restarts at verified_from_, a known frame boundary.
     Result<std::uint32_t> verify_ahead(std::size_t bytes) KVILT_REQUIRES(writer_lock) {
         constexpr std::size_t bytes_max = 64_KiB; // small enough to stay in the CPU cache until it is scanned
         if (cursor_.offset == cursor_.frame_end) verified_from_ = cursor_.offset;
@@ -466,7 +471,8 @@ private:
     SegmentNumber last_begun_ KVILT_GUARDED_BY(writer_lock) = 0; // the segment started by the last rotate()
     std::vector<SegmentNumber> scanned_ KVILT_GUARDED_BY(writer_lock){};
     std::size_t frame_bytes_max_ KVILT_GUARDED_BY(writer_lock) = 0; // largest frame that the active segment accepts
-    bool device_full_ KVILT_GUARDED_BY(writer_lock) = false;        // set until a put can start a segment again
+    // Set when the device fills up, and cleared once a put can start a new segment again.
+    bool device_full_ KVILT_GUARDED_BY(writer_lock) = false;
     // The size of the reserve, which puts may not use. It is 0 until the reserve is first allocated after open.
     std::size_t reserve_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;
 };

@@ -9,13 +9,14 @@
 
 namespace kvilt::engine {
 
-// The cleaner may leave a segment in place instead of copying it. That segment is requeued just ahead of the segment
-// that is newest at the time. Any tombstone for one of its records will be written later than that, so the cleaner
-// revisits the segment before it frees the tombstone.
+// The cleaner may leave a segment in place instead of copying it. Such a segment is requeued to be cleaned just before
+// the currently newest segment. If one of its records is erased later, the tombstone goes into that newest segment or a
+// later one. The cleaner therefore revisits the requeued segment before it frees the tombstone.
 class CleaningOrder {
 public:
-    // Dequeues the next segment, for which the caller must then call requeue() or mark_cleaned(). Returns 0 if the only
-    // candidates are the newest segment and segments that were requeued since it started.
+    // Dequeues the next segment to clean. The caller must then call requeue() or mark_cleaned() for it. Returns 0 if
+    // there is no candidate. The newest segment is not a candidate, and neither is a segment that was requeued after
+    // the newest segment was started.
     template <class Log>
     SegmentNumber next(const Log& log) {
         const SegmentNumber end = newest(log);
@@ -37,8 +38,9 @@ public:
     void mark_cleaned(SegmentNumber number) noexcept { cleaned_up_to_ = std::max(cleaned_up_to_, number); }
     SegmentNumber cleaned_up_to() const noexcept { return cleaned_up_to_; }
 
-    // Returns true if cleaning could reclaim anything. Once every segment has been cleaned, only a new write can create
-    // garbage. Without this check, a program that retries a failed put on a full device would copy the log repeatedly.
+    // Returns true if cleaning could reclaim any space. After every segment has been cleaned once, there is no garbage
+    // until the next write. Without this check, a program that keeps retrying a failed put on a full device would make
+    // the cleaner copy the whole log again and again.
     template <class Log>
     bool can_reclaim(Sequence published, const Log& log) noexcept {
         if (std::exchange(published_, published) != published) written_until_ = log.next_number();

@@ -26,8 +26,8 @@ public:
     // The fixed allowance, on top of 1.75 times the live data, that a store may use before cleaning starts.
     std::size_t slack_bytes() const noexcept { return base_segment_bytes() * (P::durable ? 2 : 4); }
 
-    // Excludes cleaned segments that are about to be freed. Counting them would only make the cleaner move the same
-    // records again.
+    // The memory used by the log and the index. Cleaned segments that are about to be freed are excluded, because
+    // counting them would only make the cleaner move the same records again.
     std::size_t used_bytes() const KVILT_REQUIRES(writer_lock) {
         const std::size_t bytes = state_.log->memory_bytes() + state_.active->index.bytes_used();
         return P::evicting ? bytes : bytes - state_.retired_bytes.load(std::memory_order_relaxed);
@@ -38,7 +38,8 @@ public:
     }
     bool over(std::size_t bytes) const KVILT_REQUIRES(writer_lock) { return used_bytes() > bytes; }
 
-    // The size at which cleaning starts. It is below twice the live bytes, to leave room for segments that are in use.
+    // The size at which cleaning starts. It is less than twice the live bytes, so that the total stays within that
+    // bound even with the segments that are still in use.
     std::size_t limit() const noexcept KVILT_REQUIRES(writer_lock) {
         if constexpr (P::evicting)
             return state_.options.memtable.bytes_max / 16 * 14;
@@ -88,9 +89,9 @@ public:
         return std::max(large_bytes_min() - 1, state_.live_bytes / 64);
     }
 
-    // The reserve is twice the segment size, which leaves enough to copy a segment even after erases have used a
-    // quarter of the reserve. A new store needs less, because its next segment is at most twice as large as its largest
-    // so far.
+    // The amount of disk space to reserve. It is twice the segment size, so that the cleaner can still copy a whole
+    // segment after erases have used their quarter of the reserve. A new store reserves less, because its segments are
+    // still small: the next one is at most twice the size of the largest so far.
     std::size_t reserve_bytes() const KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable) {
             if (state_.options.log.spare_bytes_max == 0) return 0;
@@ -107,8 +108,8 @@ private:
     State<P>& state_;
 };
 
-// Returns the segments in `kept` that the manifest does not list yet. Once they are listed, the manifest no longer has
-// to remember each freed segment number after them.
+// Returns the segments in `kept` that the manifest does not list yet. Listing them keeps the manifest small: while a
+// segment is unlisted, the manifest has to record the number of every later segment that is freed.
 template <class P>
 std::vector<SealedSegment> unlisted_segments(const State<P>& state, const std::vector<SegmentNumber>& kept)
     KVILT_REQUIRES(maintainer_lock, writer_lock) {

@@ -62,8 +62,8 @@ public:
     static bool takes(const LogRecord& record) noexcept { return record.kind() == Kind::range_tombstone; }
 
     // Tells the cleaner whether to copy a range tombstone that it found in `segment`. Recovery needs the tombstone for
-    // as long as any record that it covers remains in the log. The cleaner stops copying such records once they
-    // leave the index, so the tombstone is obsolete when the cleaner has passed SweptTombstone::until.
+    // as long as the log contains any record that the tombstone covers. Covered records are no longer copied once they
+    // have left the index, so the last of them is gone when the cleaner has passed the segment SweptTombstone::until.
     bool needs(const LogRecord& tombstone, SegmentNumber segment) noexcept KVILT_REQUIRES(writer_lock) {
         if (!P::durable) return false;
         if (const RangeTombstonesPtr* const erased = state_.range_tombstones())
@@ -109,7 +109,8 @@ private:
         return count + 1;
     }
 
-    // A reader at a snapshot newer than the tombstone may still be positioned on an older version in the chain.
+    // Drops `head` if the tombstone covers it, but only once it has no older versions. A reader may still be positioned
+    // on one of those versions, even if its snapshot is newer than the tombstone.
     void visit(LogRecord& head, Sequence erased) noexcept KVILT_REQUIRES(writer_lock) {
         if (head.older() != nullptr) chains_.prune(head);
         for (const LogRecord* older = head.older(); older != nullptr; older = older->older())
@@ -122,7 +123,9 @@ private:
         state_.active->index.erase(&head);
     }
 
-    // Retires the tombstone. If old versions remain, it is swept again after the current snapshots have been released.
+    // Called when the sweep reaches the end of a tombstone's range. Normally this retires the tombstone. If snapshots
+    // kept some covered versions alive, the range is instead swept again after the current snapshots have been
+    // released.
     void finish(Sequence sequence) KVILT_REQUIRES(writer_lock) {
         blocked_until_ = std::exchange(blocked_, false) ? state_.published.load() : 0;
         if (blocked_until_ != 0) return;

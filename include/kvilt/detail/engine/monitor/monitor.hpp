@@ -220,7 +220,8 @@ struct MonitorOf<P> {
     };
 };
 
-// Measures how effective the filters are. Only get() is counted, because get_many() probes the filters in advance.
+// Measures how effective the SSTable filters are. Only lookups by get() are counted, because get_many() probes the
+// filters separately, before it searches.
 template <Monitored P>
 struct FoundIn<P> {
     struct type : TablesOf<P>::type::Found {

@@ -144,7 +144,8 @@ public:
     Result<void> checkpoint(const std::string& directory) { return after_maintenance(local_->checkpoint(directory)); }
     Result<void> close() {
         Result<void> closed = local_->close();
-        monitor().resume_events(); // deliver the final events; the store now rejects calls from the hook
+        // Deliver the final events. If the hook calls the store, the call is rejected, because the store is closed.
+        monitor().resume_events();
         return after_maintenance(std::move(closed));
     }
     Result<void> check_may_close() const {

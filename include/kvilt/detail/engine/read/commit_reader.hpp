@@ -56,8 +56,9 @@ public:
         const auto& history = state.log->history();
         if (!history.contains(position.timeline, position.seen) || position.seen > state.published.load())
             return history_gap("the position is not in the history of this store, which may be a restored copy");
-        // After a crash, recovery may have discarded empty frames before the position and then reopened the segment.
-        // The offset might no longer be a frame boundary, so start from the beginning of the segment.
+        // If the store has been reopened since the position was saved, recovery may have discarded empty frames before
+        // the position and appended new frames in their place. The saved offset might then not be a frame boundary, so
+        // start from the beginning of the segment.
         if (position.timeline != history.timeline().id) position.log.offset = 0;
         position.timeline = history.timeline().id;
         return CommitReader(state, position);

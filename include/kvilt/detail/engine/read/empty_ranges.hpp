@@ -75,8 +75,8 @@ public:
         return bound;
     }
 
-    // Records that a reader at `now`, which must have the newest sequence, found no key in [from, to). The caller holds
-    // the writer lock.
+    // Records that a reader at `now` found no key in [from, to). The sequence in `now` must be the store's newest. The
+    // caller holds the writer lock.
     [[gnu::noinline]] void extend(const std::string& from, const std::string& to, const Moment& now) {
         const detail::MutexLock lock(mutex_);
         const Place first = first_ending_above(from);
@@ -129,9 +129,9 @@ public:
             ranges_.update_any();
         }
 
-        // Records that a reader at `since` found no key between the start of the range and `reached`. A reverse scan
-        // starts at the end of the range instead. The recorded range stops short of any key that was put in the
-        // meantime.
+        // Records that a reader at `since` found no key between the start of the watched range and `reached` or, for a
+        // reverse scan, between `reached` and the end of that range. If a key was put there in the meantime, only the
+        // part up to that key is recorded.
         void add_range(const std::string& reached, const Moment& since) {
             const detail::MutexLock lock(ranges_.mutex_);
             if (broken_) return;
@@ -211,8 +211,9 @@ private:
             range->second.to = std::string(key);
     }
 
-    // Returns the adjacent range in scan direction, or end() if no range touches `range` on that side. The two are
-    // merged unless a snapshot can tell them apart.
+    // Looks for a range that touches `range` on the side that the scan is moving towards, and returns end() if there is
+    // none. If no snapshot can tell the two ranges apart, merges them and returns the merged range. Otherwise returns
+    // the neighbour.
     Place next_touching(Place range, bool reverse) KVILT_REQUIRES(mutex_) {
         if (reverse && range == ranges_.begin()) return ranges_.end();
         const Place lower = reverse ? std::prev(range) : range;
@@ -226,7 +227,8 @@ private:
         return lower;
     }
 
-    // Fills only the gaps between existing ranges, because those ranges may be valid for older readers too.
+    // Records [from, to) as empty. Existing ranges are kept and only the gaps between them are filled, because an
+    // existing range may also be valid for readers older than `since`.
     [[gnu::noinline]] void add(std::string from, const std::string& to, const Moment& since) KVILT_REQUIRES(mutex_) {
         if (ranges_.size() >= ranges_max) ranges_.clear();
         for (auto next = first_ending_above(from); from < to; ++next) {

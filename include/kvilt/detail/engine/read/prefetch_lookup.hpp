@@ -17,7 +17,8 @@ public:
     bool step() noexcept { return lookup_.step(); }
 
 private:
-    // Takes the State directly, because the pin is a compiler barrier that would force engine.state() to be reloaded.
+    // Takes the State rather than the engine. Pinning the epoch is a compiler barrier, so engine.state() would have to
+    // be loaded a second time after it.
     PrefetchLookup(State<P>& state, Bytes key) : pin_(state.epochs), lookup_(state.active->index, key) {}
 
     typename Epochs<typename P::Threads>::Pin pin_;

@@ -140,16 +140,17 @@ private:
         return find_in_tables(pin, view, key, at, use);
     }
 
-    // Checks range tombstones at the published sequence, because a tombstone enters the view before it is published.
+    // Returns true if a published range tombstone hides `record`. The sequence must be checked, because a tombstone is
+    // added to the view before it is published.
     [[gnu::always_inline]] bool hides(const SuperVersion<P>& view, const LogRecord& record) const noexcept {
         if (view.range_tombstones == nullptr) [[likely]]
             return false;
         return view.hides(record, state_.published.load(std::memory_order_acquire));
     }
 
-    // The newest published record is the head of the chain or, if the head is unpublished, its predecessor. The writer
-    // may unlink the predecessor as soon as it publishes the head. So after following the link, this confirms that the
-    // head is still unpublished, and retries otherwise.
+    // Returns the newest published record of `key`. That is the head of the version chain or, if the head is not
+    // published yet, the version before it. The writer may unlink that earlier version as soon as it publishes the
+    // head. So after following the link, we confirm that the head is still unpublished, and retry if it is not.
     [[gnu::always_inline]] const LogRecord* newest_in(const MemTableInstance<P>& memtable, Bytes key) const {
         for (;;) {
             const LogRecord* head = memtable.index.find(key);
@@ -162,7 +163,8 @@ private:
         }
     }
 
-    // `view` was loaded before `published`, so its SSTables contain nothing newer than the sequence used here.
+    // The caller loads `view` before this function loads `published`. The view's SSTables therefore contain no record
+    // that is newer than that sequence.
     template <class Use>
     [[gnu::always_inline]] Result<bool> find_newest_in(const Pin& pin, const SuperVersion<P>& view, Bytes key,
                                                        Use&& use) const {

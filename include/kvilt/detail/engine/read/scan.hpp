@@ -87,8 +87,8 @@ public:
     // blocks that were read before, so call it before storing the entry elsewhere under a new checksum. It costs one
     // checksum of the entry's frame or block, unless that is already in `verified`.
     Result<void> verify_current(Verified& verified) const {
-        // Locate the entry by the byte before its stamp. In the WAL, the stamp directly follows the record header, so a
-        // corrupt length cannot move this address into another frame.
+        // Use the address of the byte before the stamp to identify the entry's frame or block. In the WAL that byte is
+        // part of the record header, so even a corrupt length cannot make the address point into another frame.
         const char* const address = (reverse_ ? reverse_source_ : record_->cell.stamp.data()) - 1;
         for (const Bytes known : verified.extents)
             if (reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(known.data()) <
@@ -180,8 +180,9 @@ private:
         Mark at_{};
     };
 
-    // Adds the cost of a scan over several runs to the read counter that triggers compactions. For each extra run, a
-    // seek counts as eight point reads, and every eight steps count as one point read.
+    // Adds the cost of a scan over several sorted runs to the read counter that triggers compactions. The cost is
+    // measured in point reads. For every run after the first, a seek costs eight point reads, and a step costs an
+    // eighth of one.
     class ReadCounter {
     public:
         ReadCounter() = default;
@@ -278,7 +279,8 @@ private:
     void remember_empty_start(Bytes from) {
         if (rows_ == KeySpace::user && first_byte(record_->key) >= first_byte(row_marker)) return; // rows were skipped
         const std::unique_lock lock(state_->writer, std::try_to_lock);
-        if (!lock || state_->published.load(std::memory_order_relaxed) != at_) return; // a newer key may exist
+        // Give up if the lock is busy, or if a commit or a newer view may have added a key to the range.
+        if (!lock || state_->published.load(std::memory_order_relaxed) != at_) return;
         if (state_->view.load(std::memory_order_relaxed) != view_) return; // a key may exist in a newer view
         KVILT_TRY_BLOCK { state_->empty_ranges.extend(std::string(from), std::string(record_->key), moment()); }
         KVILT_CATCH(const std::bad_alloc&) {} // the next scan will step over these keys again
@@ -356,8 +358,8 @@ private:
         return true;
     }
 
-    // In reverse, the versions of a key arrive oldest first. The visible one is the last at or below the snapshot, and
-    // the merge has already moved past it by the time that is known. The key and value are therefore saved.
+    // A reverse scan meets the versions of a key oldest first, and must return the last one at or below the snapshot.
+    // We only know that a version was the last after the merge has moved past it, so its key and value are saved.
     bool next_backwards() {
         for (std::size_t erased = 0; merge_.valid(); count_erased(erased)) {
             key_ = merge_.record().key;
@@ -381,7 +383,8 @@ private:
         return false;
     }
 
-    static constexpr std::size_t erased_max = 16; // beyond this, looking up an empty range is cheaper
+    // After this many consecutive erased keys, looking up a known empty range is cheaper than stepping further.
+    static constexpr std::size_t erased_max = 16;
 
     // Increments `erased`, the number of consecutive erased keys, and periodically tries to skip ahead.
     void count_erased(std::size_t& erased) {
@@ -390,9 +393,9 @@ private:
             skip(erased == erased_max);
     }
 
-    // Called after many consecutive erased keys, to seek past the empty range around them. If no range is known here,
-    // or more erased keys follow the range that was just skipped, it first explores ahead to find one.
-    // docs/decisions/0025-scans-skip-empty-ranges.md
+    // Called after the scan has met many consecutive erased keys. Seeks past the empty range that contains them. The
+    // function first explores ahead to find such a range if none is known here, or if skipping the previous range only
+    // led to more erased keys. docs/decisions/0025-scans-skip-empty-ranges.md
     [[gnu::noinline]] void skip(bool first) {
         if (first) skipped_ = explored_ = false;
         if (!merge_.valid()) return;
@@ -443,8 +446,9 @@ private:
     Held value_{};
     Held stamp_{};
     const char* reverse_source_ = nullptr; // the address of value_'s stamp; never dereferenced
-    std::string bound_{};                  // every key from the start of the current erased run to here is erased
-    bool skipped_ = false;                 // a range was skipped in the current run
+    // How far the current run of erased keys is known to extend: all keys from its start to this key are erased.
+    std::string bound_{};
+    bool skipped_ = false; // a range was skipped in the current run
     bool explored_ = false;
     std::size_t keys_to_explore_ = 0; // for an exploring scan: how many more erased keys to visit
     bool reverse_ = false;

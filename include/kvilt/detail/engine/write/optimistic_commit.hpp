@@ -103,7 +103,8 @@ public:
                 if (changes == Changes::none && conflicts_by_expiry(read_until)) changes = Changes::some;
                 if (changes != Changes::none) return false;
                 release_snapshot();
-                // The writer locks protect the rest of the commit, so other writers need not wait for the sync.
+                // Reopen the write gate now, so that other writers do not have to wait for our sync. The writer locks
+                // are enough to protect the rest of the commit.
                 admit_writers();
                 return true;
             };
@@ -131,7 +132,8 @@ public:
 private:
     static constexpr std::size_t steps_under_lock = 1'000; // log records, or a few tens of microseconds
     static constexpr std::size_t catch_ups_max = 3;
-    // The lease can be generous. Its only purpose is to break the deadlock if a transaction waits for a blocked writer.
+    // The write gate's lease can be generous, because it expires only to break a deadlock in which the transaction
+    // waits for a writer that it has blocked.
     static constexpr int lease_factor = 4;
     static constexpr std::chrono::milliseconds lease_min{100};
 
@@ -169,8 +171,8 @@ private:
         return shards;
     }
 
-    // Checks whether any commit after snapshot `at` wrote to the read set. The caller holds the writer lock, so the
-    // scan gives up with Changes::more after `steps_max` records rather than stall other writers.
+    // Checks whether any commit after snapshot `at` wrote to the read set. Gives up with Changes::more after
+    // `steps_max` records, because the caller holds the writer lock and a long scan would stall other writers.
     static Changes changes_since(State<P>& state, CommitCursor& cursor, Sequence at, const ReadSet& reads,
                                  std::size_t steps_max) {
         cursor.seen = std::max(cursor.seen, at);
@@ -184,9 +186,9 @@ private:
         return changes_since(state, cursor, at, reads, ~std::size_t{0});
     }
 
-    // Returns true if a value that was read has expired and this counts as a conflict. It does not count if all other
-    // writers have been blocked since the snapshot. No write can have depended on the expiry in that case, so the
-    // transaction is serialized at the time of its snapshot.
+    // Returns true if the transaction conflicts because a value that it read has expired since. There is one exception:
+    // expiry is not a conflict if all other writers have been blocked since the snapshot. In that case no other write
+    // can have depended on the expiry, so the transaction is serialized at the time of its snapshot.
     bool conflicts_by_expiry([[maybe_unused]] Deadline read_until) const {
         if constexpr (P::expires) {
             if (read_until > backend_.now()) return false;
@@ -247,8 +249,8 @@ private:
         return true;
     }
 
-    // Compares deadlines as well as values, because a transaction that updates only the value carries the deadline
-    // over.
+    // Whether `key` is the same in the transaction's snapshot and in `later`. Deadlines are compared as well as values,
+    // because a transaction that updates a value writes back the deadline that it read.
     Result<bool> same_value(Bytes key, const ReadPoint& later) const {
         kvilt::detail::StoredValue before;
         kvilt::detail::StoredValue after;

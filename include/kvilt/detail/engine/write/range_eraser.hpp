@@ -26,8 +26,8 @@ public:
             changes_.push_back(begin(backend.engine_at(shard).state()));
     }
 
-    // Returns false, and erases nothing, if there are too many keys or a concurrent write to the ranges cannot be ruled
-    // out.
+    // Erases the ranges key by key. Returns false without erasing anything if they contain too many keys, or if another
+    // thread may have written to them concurrently.
     Result<bool> erase(const WriteOptions& options) {
         KVILT_TRY(Engine::check_sync(options));
         for (std::size_t shard = 0; shard < changes_.size(); ++shard) {
@@ -36,9 +36,9 @@ public:
             KVILT_TRY_ASSIGN(few, find_few(engine));
             if (!few) return false;
         }
-        // Each scan used its own snapshot, so a concurrent batch may have moved an entry from a range or shard that we
-        // had not yet scanned to one that we had. Only the commit can detect that, so it is needed even if every scan
-        // was empty.
+        // Commit even if no scan found a key, unless there was only one scan. Each scan used its own snapshot, so a
+        // concurrent batch may have moved an entry out of a range or shard before we scanned it, and into one that we
+        // had already scanned. Only the commit's validation can detect that.
         if (!keys_.empty() || changes_.size() * ranges_.size() > 1) {
             KVILT_TRY_ASSIGN(committed, commit(options));
             if (!committed) return false;
@@ -99,7 +99,8 @@ private:
         }
     }
 
-    // Runs under the writer lock, so it examines only a bounded number of commits.
+    // Returns true if no put has gone into the ranges on this shard since the erase began. The writer lock is held, so
+    // the check gives up and returns false after a fixed number of commits.
     bool is_unchanged(std::size_t shard) {
         constexpr std::size_t commits_max = 1'000;
         const auto writes_to_ranges = [this](const LogRecord& record) {

@@ -26,8 +26,9 @@ public:
     template <class NeedsCurrent, class Decide>
     Result<bool> update(Bytes key, const WriteOptions& options, NeedsCurrent&& needs_current, Decide&& decide,
                         SyncBy sync_by = SyncBy::commit) {
-        // The frame size is not known until the lookup, and the new cell may point to bytes that are valid only during
-        // it. The prepare step therefore does all the work, and the other two steps just report its outcome.
+        // The prepare callback of commit_loop() does all the work here, and the other two callbacks only report its
+        // outcome. The work cannot be split, because the frame size is unknown until the key has been looked up, and
+        // the new cell may point to bytes that are valid only during that lookup.
         Outcome outcome;
         const auto attempt = [&]() __attribute__((always_inline)) KVILT_REQUIRES(writer_lock) -> Result<bool> {
             outcome = {};
@@ -78,7 +79,8 @@ private:
         if (!wanted) return {};
         KVILT_TRY(check_sizes(0, record.cell.value.size()));
         const std::size_t bytes = LogRecord::bytes_for(record);
-        const bool grows = !record.cell.value.empty(); // an erase frees memory even though it leaves a cell
+        // An empty value is an erase. It frees memory overall, even though it leaves a cell behind.
+        const bool grows = !record.cell.value.empty();
         KVILT_TRY_ASSIGN(ready, engine_.writer().prepare(bytes, grows));
         outcome.blocked = !ready;
         if (!ready) return {};

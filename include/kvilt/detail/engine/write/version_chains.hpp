@@ -26,9 +26,10 @@ class VersionChains {
 public:
     explicit VersionChains(State<P>& state) noexcept : state_(state) {}
 
-    // Unlinks versions older than `newest` that no snapshot can see. `newest` must be published. With n snapshots, most
-    // calls examine eight versions, and roughly one call in n / 8 examines the whole chain. This keeps a chain within a
-    // small multiple of its minimum length, at an amortized cost that does not depend on that length.
+    // Unlinks versions older than `newest` that no snapshot can see. `newest` must be published. Most calls examine
+    // only eight versions. With n snapshots, roughly one call in every n / 8 examines the whole chain. A chain
+    // therefore stays within a small multiple of the length that the snapshots require, and the amortized cost of a
+    // call does not depend on the chain's length.
     void prune(LogRecord& newest) noexcept KVILT_REQUIRES(writer_lock) {
         // If the store holds no older versions at all, any link must be corrupt (links are not checksummed), so clear
         // it.

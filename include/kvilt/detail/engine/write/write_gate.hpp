@@ -63,7 +63,7 @@ public:
         lease_ = lease;
         lease_end_ = LeaseClock::now() + lease;
         closed_.store(true);
-        changed_.notify_all(); // queued threads must start watching the lease
+        changed_.notify_all(); // wake the queued threads, so that they wait for the new lease to expire
         return turn;
     }
 

@@ -290,9 +290,9 @@ public:
     // segment is then reserved for metadata. Any thread may call this.
     bool device_full() const noexcept { return device_full_.load(std::memory_order_relaxed); }
 
-    // Makes room for a metadata frame after prepare() has failed because of a full device or damaged files. This lets a
-    // ring still open and record a membership change. Returns false if the engine has no reserve, no ReserveAccess
-    // exists, a write has failed, or the reserve is exhausted.
+    // Makes room for a metadata frame after prepare() has failed because of a full device or damaged files. This allows
+    // a ring to open and record a membership change even in that state. Returns false if the reserve cannot be used:
+    // the engine has none, it is exhausted, no ReserveAccess object exists, or an earlier write has failed.
     KVILT_REQUIRES(writer_lock)
     bool prepare_in_reserve(std::size_t body_bytes)
         requires(P::tables && P::durable)
@@ -304,7 +304,8 @@ public:
         state_.log->limit_segment_bytes(step);
         for (std::size_t left = state_.reserved_space.bytes(); !add_segment(body_bytes);) {
             if (left == 0) return false;
-            left -= std::min(left, step); // shrink in steps, or a flush would take all the freed space
+            // Release the reserve in small steps. Otherwise a flush would take all of the freed space.
+            left -= std::min(left, step);
             state_.reserved_space.shrink(left, state_.disk, *state_.log);
         }
         return true;
@@ -325,7 +326,8 @@ private:
         const bool full = memtable_full();
         if (full && !may_freeze()) return false;
         state_.free_ready();
-        if constexpr (P::durable) // freezing ends the active segment, which may have come from the reserve
+        // Freezing ends the active segment. That segment may have been carved out of the reserve, so refill it first.
+        if constexpr (P::durable)
             if (full && device_full()) KVILT_TRY(fill_reserve());
         if (full) KVILT_TRY(freeze());
         KVILT_TRY(rotate(body_bytes));
@@ -344,7 +346,8 @@ private:
         return add_segment(body_bytes);
     }
 
-    // The reserve grows with the data, because a membership change writes one member table for every 32 MiB it moves.
+    // Allocates the reserve. Its size grows with the amount of data, because a membership change writes one member
+    // table for every 32 MiB that it moves.
     Result<void> fill_reserve() KVILT_REQUIRES(writer_lock) {
         std::uint64_t bytes = state_.log->disk_bytes();
         bytes += state_.tables->stats(*state_.current_view().tables).bytes;
@@ -352,8 +355,9 @@ private:
         return state_.reserved_space.reserve(reserve_bytes_min() + share / 64_KiB * 64_KiB, state_.disk, *state_.log);
     }
 
-    // Starts a segment and assigns it to the active memtable. The list entry is allocated first, because a segment
-    // without a memtable would never be freed, and recovery would then resurrect records that the SSTables supersede.
+    // Starts a segment and adds it to the active memtable's list. Room in the list is reserved first, so that adding
+    // cannot fail. A segment that belonged to no memtable would never be freed, and recovery would replay its old
+    // records over the newer ones in the SSTables.
     Result<void> add_segment(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::log_file);
         auto& segments = state_.active->segments;
@@ -373,7 +377,7 @@ private:
     }
 
     [[gnu::noinline]] void index_all(const Staged& staged) KVILT_REQUIRES(writer_lock) {
-        // The queue calls the lambda only from this function, so the lock is held.
+        // The lambda is unchecked, but does run under the writer lock: the queue calls it only during this function.
         PrefetchQueue records(state_.active->index,
                               [&](LogRecord& record) KVILT_UNCHECKED { index(&record, staged.before); });
         KVILT_TRY_BLOCK {
@@ -400,13 +404,14 @@ private:
         if (old == nullptr) return;
         if (old->sequence() > published) return record->set_older(old->older()); // `old` is in this batch
         if constexpr (P::tables)
-            if (state_.snapshots.any()) chains_.prune(*old); // `old` itself must stay for readers
+            // Prune only the versions behind `old`. Readers still need `old` itself until `record` is published.
+            if (state_.snapshots.any()) chains_.prune(*old);
     }
 
-    // Unlinks the versions that a newly published frame supersedes. There are no snapshots, and later ones will see the
-    // new records. Doing this now is cheap because the records are in cache, whereas waiting for the next put would
-    // dirty a page that was written back long ago. A reader that races with the unlink retries; see
-    // Reader::newest_in().
+    // Unlinks the versions that a newly published frame supersedes. Called only when there are no snapshots; any
+    // snapshot taken later will see the new records. Unlinking now is cheap because the records are still in cache.
+    // Leaving it to the key's next put would dirty a page that was written back long ago. A reader that races with the
+    // unlink retries; see Reader::newest_in().
     void unlink_older_versions(const Frame& frame) noexcept KVILT_REQUIRES(writer_lock) {
         frame.for_each([this](LogRecord& record) KVILT_UNCHECKED { // runs under the caller's lock
             record.set_older(nullptr);

@@ -43,7 +43,7 @@ public:
         KVILT_TRY(backend.check());
         ChangeFeed feed(std::move(backend), seen);
         KVILT_TRY(feed.open_stream());
-        feed.shown_ = feed.seen_; // now includes the digest
+        feed.shown_ = feed.seen_; // open_stream() has added the digest to seen_
         return feed;
     }
 
@@ -159,9 +159,9 @@ private:
                    "changes for longer (--auto-compaction-retention)");
     }
 
-    // Fails with Errc::gap if the server's history no longer continues from our position. That includes the case where
-    // etcd has compacted the last revision that we saw. If the next change erased a key, its event is then lost, and
-    // many etcd versions do not report the loss (etcd-io/etcd#18089).
+    // Fails with Errc::gap if the server's history no longer continues from our position. It also fails if etcd has
+    // compacted the last revision that we saw. In that case etcd may have dropped the event of the very next change, if
+    // that was an erase, and many etcd versions do not report the loss (etcd-io/etcd#18089).
     Result<void> check_history() {
         KVILT_TRY_ASSIGN(present, current_header());
         if (present.cluster != seen_.cluster || present.revision < seen_.revision)
@@ -276,13 +276,13 @@ private:
         records.add({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = one.value}});
     }
 
-    // Waits until every change made before this call has arrived. The stream omits other stores' keys, so if the
-    // cluster is at a newer revision, we cannot tell whether any of our changes are still in flight. To find out, we
-    // write a marker key and wait for its event.
+    // Waits until every change made before this call has arrived. A newer cluster revision may be due to this store's
+    // changes, which are still in flight, or to other stores' changes, which the stream never delivers. We cannot tell
+    // which, so we write a marker key and wait for its event.
     Result<void> catch_up() {
         KVILT_TRY_ASSIGN(present, current_header());
-        // The revision alone does not prove that we are up to date, because a restored cluster may reuse revisions. A
-        // restore would have ended the stream, so check that it is still open.
+        // An unchanged revision does not prove that the feed is up to date, because a cluster restored from a backup
+        // may reuse revisions. Restoring ends the watch stream, however, so also check that the stream is still open.
         if (present.revision <= seen_.revision) {
             KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
             return stream_.is_open() ? Result<void>() : open_stream();
@@ -307,13 +307,14 @@ private:
             KVILT_TRY_ASSIGN(reply, keys_->send(Method::erase, "subscribe", erase, false));
             KVILT_TRY_ASSIGN(header, parse(reply.bytes(), read_reply_header));
             KVILT_TRY_ASSIGN(count, parse(reply.bytes(), read_erased_count));
-            // A count of 0 means that the erase was retried after its first attempt had succeeded.
+            // A count of 0 means that the erase succeeded but was then sent again. Its revision is unknown, so start
+            // over.
             if (count != 0) return header.revision;
         }
     }
 
-    // The prefix of marker keys. It cannot collide with a row key, in which a collection number that starts with 0xFF
-    // has eight more bytes.
+    // The prefix of marker keys. They cannot collide with row keys, in which the second 0xFF would have to be followed
+    // by an eight-byte collection number.
     static constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
                                          "f"};
 

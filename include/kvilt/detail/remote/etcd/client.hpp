@@ -187,7 +187,8 @@ private:
             KVILT_TRY_ASSIGN(server, find_server(*waiter, request, end));
             const std::uint64_t token = token_number_.load();
             const Revision before = revision_.load();
-            // A read times out early, so that it can try another server. A write waits, because it cannot be retried.
+            // A read uses a short timeout, to leave time for another server. A write cannot be retried, so it waits
+            // until the call's time limit.
             const bool patient = request.writes || server_count_.load(std::memory_order_relaxed) == 1;
             Reply reply = exchange(*waiter, *server, request, patient ? end : gpr_time_min(end, in_ms(patience_ms)));
             if (reply.ok()) [[likely]]
@@ -232,9 +233,10 @@ private:
         if (const std::string logged_in = token(); !logged_in.empty()) call.add("token", Slice(logged_in));
     }
 
-    // etcd's quota error does not say whether the write was executed. Every write that changes something raises the
-    // revision, so if the cluster is still at a revision that we saw before sending, nothing was written. A full
-    // cluster accepts no writes, so this test almost always succeeds from the second failure on.
+    // Decides whether a write that failed with etcd's quota error was executed, which the error itself does not say.
+    // Every write that changes something raises the cluster's revision. So if the revision still equals `before`, which
+    // we saw before sending, nothing was written. The revision of a full cluster stops changing, so usually only the
+    // first failure has an unknown outcome.
     std::unexpected<Error> over_quota(const Request& request, const Reply& reply, Revision before, gpr_timespec end) {
         std::unexpected<Error> full = rejection(request.operation, reply.details);
         if (!request.writes) return full;
@@ -271,7 +273,7 @@ private:
     // Returns a server to which this waiter has a verified connection.
     Result<ServerPointer> find_server(Waiter& waiter, const Request& request, gpr_timespec end) {
         ServerPointer server = current();
-        // While no call was in flight, gRPC may not have noticed that the server closed the connection.
+        // gRPC may not notice a closed connection while no call is in flight, so poll it after an idle period.
         if (gpr_time_cmp(gpr_time_sub(now(), waiter.used_at), milliseconds(5)) > 0) waiter.queue.poll();
         if (server->connections[waiter.connection]->is_verified()) [[likely]]
             return server;
@@ -282,7 +284,7 @@ private:
 
     // Sends staggered Status requests to the servers, and returns the first one that proves usable.
     Result<ServerPointer> ask_servers(Waiter& waiter, const Request& request, gpr_timespec end) {
-        constexpr std::int64_t pause_ms = 100; // the delay before also asking the next server
+        constexpr std::int64_t pause_ms = 100; // how long to wait for a reply before asking the next server as well
         const gpr_timespec begin = now();
         const std::vector<ServerPointer> all = servers();
         std::list<Call> calls;
@@ -323,7 +325,8 @@ private:
         for (Call& call : calls) call.cancel(); // cancel all before any destructor waits
         if (!found && foreign_endpoints == options_.endpoints.size()) return replaced(request);
         if (!found) return unavailable(request, why);
-        if (found != all.front()) discovery_due_s_.store(0); // the previous server may have been removed
+        // Refresh the member list after a failover, because the previous server may have been removed.
+        if (found != all.front()) discovery_due_s_.store(0);
         const std::lock_guard lock(servers_lock_);
         current_ = found;
         return found;
@@ -340,8 +343,9 @@ private:
         return call;
     }
 
-    // A server that rejects Status has authentication enabled, and counts as usable. If it belongs to another cluster,
-    // it will reject our token too, and its reply to the next login will reveal its cluster ID.
+    // Decides from its reply to a Status request whether a server is usable. A server that rejects the request has
+    // authentication enabled, and is assumed to be usable. That is safe even if it belongs to another cluster: it will
+    // then reject our token too, and logging in again will reveal its cluster ID.
     Verdict judge(const Reply& status, const Request& request) {
         if (!status.ok()) {
             const Outcome outcome = outcome_of(status.status, status.details);
@@ -421,7 +425,8 @@ private:
         return token_;
     }
 
-    // Logs in, unless another thread has already replaced the token with this number.
+    // Logs in to get a new token. `number` identifies the token that was rejected. Does nothing if another thread has
+    // already replaced that token.
     Result<void> renew_token(std::uint64_t number, gpr_timespec end) {
         const std::lock_guard renewing(renewing_token_);
         if (token_number_.load() != number) return {};

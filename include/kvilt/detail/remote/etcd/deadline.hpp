@@ -1,5 +1,5 @@
-// Encodes a TTL deadline in an etcd lease ID. The lease removes the key a few seconds late, but the client chooses its
-// ID, so readers can recover the exact deadline from it.
+// Encodes a TTL deadline in an etcd lease ID. etcd removes a leased key a few seconds late, so readers need the exact
+// deadline to hide the key on time. A client may choose the ID of its lease, which provides a place to store it.
 // docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
 #pragma once
 

@@ -48,7 +48,7 @@ private:
         ranges_.push_back(std::move(range));
     }
 
-    // Adds the parts of `range` that lie between the keys written later in the batch.
+    // Adds `range` to the ranges to erase, splitting it so as to leave out the keys that the batch writes later.
     void add_without_writes(Range range) {
         for (auto write = writes_.lower_bound(range.from); write != writes_.end() && range.before_end(write->first);
              ++write) {
@@ -78,8 +78,8 @@ template <class Visitor>
 void visit_stored(const std::string& prefix, const Range& range, Visitor visit) {
     if (range.empty()) return;
     StoredRange stored = stored_range(prefix, range);
-    // If the store has no prefix, a range that ends at "\0" contains only the empty key. Skip it, because etcd would
-    // interpret that end as `no_end`.
+    // Skip the range ["", "\0") of a store without a prefix, because etcd would interpret that end as `no_end`. The
+    // only key in that range is the empty key.
     if (!range.to || stored.from < stored.end) visit(std::move(stored));
 }
 
@@ -309,7 +309,8 @@ public:
             auto committed = commit(request, take);
             if (!committed || *committed) return committed;
             if (read != expected.size())
-                KVILT_TRY(get_all(expected, take)); // a nested request has no `otherwise` branch
+                // A nested request has no `otherwise` branch to read the keys when it fails, so read them separately.
+                KVILT_TRY(get_all(expected, take));
             if (!same) return false;
             KVILT_TRY(check_fences(fenced));
         }
@@ -341,7 +342,8 @@ private:
 
     // Returns the range to skip around `key`, which belongs to another store or is our layout record.
     Result<Range> keys_to_skip(Bytes key) const {
-        for (const Bytes word : {prefix_terminator, layout_key}) // left by a store with a shorter prefix
+        // Check for a key that was written by a store whose prefix is shorter than ours.
+        for (const Bytes word : {prefix_terminator, layout_key})
             if (const std::size_t bytes = prefix_.completed_bytes(word, key); bytes != 0)
                 return kvilt::prefix(key.substr(0, bytes));
         if (const std::size_t at = key.find(reserved_word); at != Bytes::npos)

@@ -19,7 +19,8 @@ inline bool is_loopback(Bytes host) noexcept {
 inline std::vector<std::string> other_members(const MemberList& list, Bytes via, bool tls) {
     constexpr std::size_t urls_max = 4; // per member, because each endpoint costs a channel
     const Bytes scheme = tls ? "https://" : "http://";
-    // A cluster on other machines may advertise etcd's default, localhost.
+    // Use advertised loopback URLs only if we reached the cluster through loopback too. A cluster on other machines may
+    // still advertise localhost, which is etcd's default.
     const bool is_local = is_loopback(Endpoint::split(via).host);
     std::vector<std::string> endpoints;
     for (const Member& member : list.members) {

@@ -173,7 +173,8 @@ inline void write_comparison(pbf_writer& to, const StoredKey& key, Bytes value) 
     to.add_bytes(7, value.data(), value.size());
 }
 
-// Checks that a numeric property of every key in the range is less than `bound`. Holds for an empty range.
+// Writes a comparison that holds if the property `target` of every key in the range is less than `bound`. It also holds
+// if the range has no keys.
 inline void write_bound(pbf_writer& to, const StoredRange& range, Target target, std::int64_t bound) {
     to.add_enum(1, 2);
     to.add_enum(2, static_cast<std::int32_t>(target));
@@ -371,8 +372,9 @@ inline WatchEvent read_watch_event(pbf_reader message) {
     return event;
 }
 
-// One message from a watch stream. read_watch_reply() calls use(const WatchEvent&) for each event, after checking that
-// its key starts with `prefix` and that revisions are greater than `seen` and never decrease.
+// One message from a watch stream. read_watch_reply() calls use(const WatchEvent&) for each event in it. It first
+// checks that the event's key starts with `prefix`, and that its revision is greater than `seen` and not less than the
+// previous event's.
 struct WatchReply {
     Header header{};
     bool created = false;

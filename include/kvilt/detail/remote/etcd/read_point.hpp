@@ -23,7 +23,7 @@ struct ReadPoint {
     Deadline now = 0;                   // values expired at this time are absent
     std::optional<Errc> failure{};      // why the snapshot could not be taken
     Deadline* first_deadline = nullptr; // transactions: the earliest deadline of any value read
-    TransactionReads* reads = nullptr;  // transactions: supplies the revision
+    TransactionReads* reads = nullptr;  // in a transaction, holds the revision to read from
 
     // Returns the revision to read from. 0 means the current revision, which note() then pins.
     Result<Revision> revision_to_read() const {

@@ -87,7 +87,7 @@ private:
         if (auto read = try_read_page(); !read) status_ = std::unexpected(std::move(read).error());
     }
     Result<void> try_read_page() {
-        // etcd sorts the entire range for every descending page, so split large ranges first.
+        // In a reverse scan, etcd sorts the entire range for every page that it returns, so split large ranges first.
         if (reverse_ && page_ != nullptr && entries_left_ > 4 * divided_entries) KVILT_TRY(divide_range());
         auto page = std::make_unique<Page>();
         KVILT_TRY_ASSIGN(revision, at_->revision_to_read());
@@ -151,7 +151,7 @@ private:
     bool has_first_page_ = false; // the constructor read a forward page that no step has used yet
     bool reverse_ = false;
     std::size_t page_entries_ = first_entries;
-    std::size_t entries_left_ = 0;      // remaining in the last page's range
+    std::size_t entries_left_ = 0;      // the number of unread entries in the range of the last page
     std::vector<StoredRange> ranges_{}; // still to be read, in reverse order
     std::unique_ptr<Page> page_{};
     KeyValue current_{};

@@ -39,7 +39,8 @@ public:
             for (const auto& [key, changed_at] : found_.keys) compare(key, changed_at);
             for (const std::string& key : reads.keys())
                 if (!found_.keys.contains(key)) compare(key, 0); // still absent
-            // The comparisons above catch changed and erased keys in a scanned range. These catch inserted keys.
+            // The comparisons above detect keys that were changed or erased in a scanned range. The following ones
+            // detect keys that were inserted into it.
             for (const auto& [place, ranges] : reads.ranges())
                 for (const Range& range : ranges)
                     visit_parts(keys.prefix(), range, place.rows, [&](const StoredRange& part) {

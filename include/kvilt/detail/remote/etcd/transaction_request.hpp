@@ -34,7 +34,8 @@ public:
         add_operation(to, kind, write);
         operations_.ends.push_back(operations_.bytes.size());
     }
-    // Ignored if the request has to be nested, because it has more than `together_max` comparisons or operations.
+    // Adds an operation to run if a comparison fails. It is ignored if the request has more than `together_max`
+    // comparisons or operations, because the request then has to be split into nested transactions.
     template <class Write>
     void otherwise(Operation kind, Write write) {
         pbf_writer to(otherwise_);
@@ -97,8 +98,8 @@ private:
         }
     }
 
-    // Returns a key that no row can have: in a row key, a collection number that starts with 0xFF has eight more bytes.
-    // Each group gets its own key, because etcd rejects duplicates.
+    // Returns a key that never exists. It cannot collide with a row key, in which the 0xFF appended here would have to
+    // be followed by an eight-byte collection number. Each group gets its own key, because etcd rejects duplicates.
     static std::string absent_key(std::size_t group) {
         std::string key(row_marker);
         key.push_back('\xff');

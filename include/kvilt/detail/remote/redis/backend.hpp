@@ -152,7 +152,8 @@ public:
         return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
             if (reply == nullptr) return failure(Errc::unknown, "copy", "a server did not respond");
             if (!reply->is_error() && replicas_min_ == 0) return {};
-            const LogRecord& record = *records[n]; // the slow path redirects, retries and waits for replicas
+            // Repeat the write through put() or erase(), which follow redirections, retry, and wait for replicas.
+            const LogRecord& record = *records[n];
             return record.kind() == Kind::put ? put(record.key(), record.value(), options_of(record))
                                               : erase(record.key(), {});
         });
@@ -267,8 +268,8 @@ private:
         return check_can_sync(operation, key);
     }
 
-    // Checks that the server supports WAITAOF. This must precede the first synced write, because a write cannot be
-    // rejected once it has been executed.
+    // Checks that the server supports WAITAOF. This must happen before the first synced write, because otherwise we
+    // would find out only after the write had been executed, when it is too late to reject it.
     Result<void> check_can_sync(const char* operation, Bytes key) const {
         Request request{.reply_type = ReplyType::two_counts, .slot = slot_of(name_of(prefix_.bytes, key))};
         CommandWriter(request.text, 4).add("WAITAOF").add(1).add(0).add(1);

@@ -278,7 +278,8 @@ private:
 
     const std::chrono::milliseconds call_time_max_;
     Cluster cluster_;
-    std::atomic<bool> out_of_date_{false}; // a server failed to respond, so a failover may follow
+    // Set when a server fails to respond, because a failover may then change the slot map.
+    std::atomic<bool> out_of_date_{false};
     std::atomic<std::uint64_t> requests_{0};
     std::atomic<std::uint64_t> retries_{0};
     std::atomic<std::uint64_t> redirections_{0};

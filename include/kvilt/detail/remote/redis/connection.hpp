@@ -52,7 +52,8 @@ public:
     // Sends a command and waits for its reply.
     Delivery exchange(Bytes request, const TimeLimit& until) {
         if (!send(request, until)) {
-            // A server that rejects an oversized value sends an error before closing the connection.
+            // Look for a reply even though sending failed. A server that rejects an oversized value sends an error and
+            // then closes the connection.
             const bool refused =
                 error_ != ETIMEDOUT && receive(until.at_most(std::chrono::milliseconds(100))) && reply().is_error();
             broken_ = true;
@@ -115,7 +116,7 @@ public:
     bool still_open() {
         const Socket::Pending pending = socket_.pending();
         if (pending != Socket::Pending::bytes || !tls_) return pending == Socket::Pending::none;
-        char unexpected = 0; // the bytes may be TLS protocol messages
+        char unexpected = 0; // the pending bytes may be mere TLS protocol messages, so try to read real data
         return tls_->receive(&unexpected, 1).would_block();
     }
     void shrink() noexcept { reader_.shrink(); }

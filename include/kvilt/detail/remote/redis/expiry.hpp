@@ -16,7 +16,7 @@ public:
         const Deadline now = system_time();
         const Deadline deadline = options.deadline(now);
         if (deadline == no_deadline) return;
-        // The server measures a relative TTL on its own clock, so clock skew does not affect it.
+        // Prefer a relative TTL, which the server measures on its own clock, so that clock skew does not matter.
         const bool relative = options.expires_in && deadline == deadline_after(*options.expires_in, now);
         name_ = relative ? "PX" : "PXAT";
         count_ = static_cast<std::int64_t>(((relative ? deadline - now : deadline) + 999) / 1000);

@@ -73,7 +73,8 @@ private:
         if (!slots) return unavailable(" sent a malformed slot map");
         if (slots->empty()) return unavailable(" has no slots assigned yet");
         report.slots = std::move(*slots);
-        // The slot map omits nodes without slots and replicas that have not replicated anything yet.
+        // Ask for the node list too, because the slot map omits nodes without slots, and replicas that have not
+        // replicated anything yet.
         KVILT_TRY(ask({"CLUSTER", "NODES"}));
         report.identity = {.is_cluster = true, .ids = parse_node_ids(reply_)};
         for (const SlotRange& range : report.slots)
@@ -86,7 +87,8 @@ private:
         const auto no_slots = server_failure(operation, reply_);
         const bool denied = reply_.is_error("NOPERM");
         if (!denied && !reply_.is_error("ERR")) return no_slots;
-        // ROLE needs @dangerous. Every user may call HELLO, but some proxies lack it.
+        // Try ROLE first, and fall back to HELLO. ROLE requires the ACL category @dangerous, whereas any user may call
+        // HELLO, but some proxies do not implement it.
         KVILT_TRY(ask({"ROLE"}));
         std::string role = reply_.elements.empty() ? "" : reply_.elements[0].text;
         if (role.empty() || denied) {
@@ -99,7 +101,8 @@ private:
         return unavailable(role == "slave" || role == "replica" ? " is a replica" : " is not a Redis primary");
     }
 
-    // Both commands need @dangerous. If the server rejects them, their fields stay empty.
+    // INFO and CONFIG GET both require the ACL category @dangerous. If the server rejects a command, the corresponding
+    // fields of `identity` stay empty.
     Result<void> identify_single_server(Identity& identity) {
         KVILT_TRY(ask({"INFO"}));
         for (const Bytes name : {"run_id", "master_replid", "master_replid2"})

@@ -73,8 +73,9 @@ private:
         return keys;
     }
 
-    // During a slot migration, keys only move from the old server to the new one, so we ask the old one first. The
-    // second request carries a key, so it follows the redirection to the new server.
+    // Lists the keys of a slot that is being migrated. Keys move only from the old server to the new one, so asking the
+    // old server first ensures that none is missed. The second request includes a key name, so that it is redirected to
+    // the new server.
     Result<void> list_moving(std::size_t slot, Bytes name, Keys& keys) const {
         static const Script script("return redis.call('CLUSTER', 'GETKEYSINSLOT', ARGV[1], ARGV[2])", ReplyType::names,
                                    Request::Kind::read);

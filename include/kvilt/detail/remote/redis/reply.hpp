@@ -37,7 +37,8 @@ struct Reply {
 class ReplyReader {
 public:
     static constexpr std::size_t default_text_bytes_max = std::size_t{512} << 20; // Redis' proto-max-bulk-len
-    static constexpr std::size_t elements_max = 1 << 20;     // across all arrays; a key list has at most a million
+    // The limit for all arrays of a reply together. The largest reply is a list of up to a million keys.
+    static constexpr std::size_t elements_max = 1 << 20;
     static constexpr std::size_t depth_max = 5;              // CLUSTER SLOTS and ROLE nest at most four arrays
     static constexpr std::size_t line_bytes_max = 64 * 1024; // for a status, an error or a number
 
@@ -76,8 +77,9 @@ private:
         void operator()(redisReader* reader) const noexcept { ::redisReaderFree(reader); }
     };
 
-    // Whether the incomplete item in hiredis's buffer can still be completed within our limits. hiredis itself would
-    // buffer it without limit. The item is either an unterminated line or a bulk string that starts with its length.
+    // Whether the incomplete item in hiredis's buffer will stay within our size limits. hiredis has no limit of its
+    // own, and would keep buffering. The item is either an unterminated line or a bulk string that starts with its
+    // length.
     bool may_complete() const noexcept {
         const Bytes item(reader_->buf + reader_->pos, reader_->len - reader_->pos);
         const std::size_t line_end = item.substr(0, line_bytes_max).find("\r\n");
