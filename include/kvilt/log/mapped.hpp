@@ -93,7 +93,7 @@ struct Mapped {
     static constexpr Capabilities provides{Capability::durable, Capability::syncs, Capability::survives_process};
     /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
-    /// A commit is in the kernel's page cache when it returns, so it survives a process crash.
+    /// By the time a commit returns, its data is in the kernel's page cache, so it survives a process crash.
     static constexpr bool survives_process = true;
 
     /// Checks the options.

@@ -10,7 +10,8 @@
 
 namespace kvilt::detail {
 
-// Returns range tombstones for the user's keys in `range`. If it spans the rows of collections, it is split in two.
+// Returns a batch of range tombstones that erases the user's keys in `range`. Keys reserved for collections are left
+// alone, so a range that spans them produces two tombstones, one on each side.
 inline Batch range_tombstones(const Range& range) {
     Batch batch;
     const auto add = [&](Bytes from, Bytes to) {

@@ -8,7 +8,7 @@
 
 namespace kvilt::detail {
 
-// Counts every fork after the first call. Throws std::bad_alloc.
+// Starts counting forks. Only the first call installs the fork handler. Throws std::bad_alloc if that failed.
 inline void count_forks() {
     static const int registered = ::pthread_atfork(nullptr, nullptr, [] { forks.fetch_add(1); });
     if (registered != 0) throw_bad_alloc();

@@ -236,8 +236,8 @@ public:
         return other.empty() ? "" : "the checkpoint has the wrong contents: " + other;
     }
 
-    // Commits a single record with put() or erase(). Half of the larger batches are committed by a transaction that
-    // first reads their keys, and the rest by apply().
+    // Commits `batch`, choosing the API by its size. A single record uses put() or erase(). Larger batches use apply(),
+    // except that in stores without TTLs, those with an odd count use a transaction that reads their keys first.
     static Result<void> commit(Store& store, const Batch& batch, bool synced) {
         if constexpr (erases_ranges)
             if (batch.erases_ranges()) return erase_range(store, batch, synced);

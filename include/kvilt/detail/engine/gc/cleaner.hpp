@@ -177,8 +177,8 @@ public:
 
     bool has_scanned() const noexcept KVILT_REQUIRES(writer_lock) { return !scanned_.empty(); }
 
-    // Handles a write that failed with `error`. Returns false if a retry may succeed, either after release() or, for an
-    // erase, after clean_all(). Otherwise returns the error.
+    // Handles an `error` from make_room(). Returns false if the write is worth retrying because space can still be
+    // freed: by release() for any write, or by clean_all() for an erase. Otherwise returns the error.
     [[gnu::noinline, gnu::cold]] Result<bool> handle_no_room(Error error, bool grows) KVILT_REQUIRES(writer_lock) {
         if (P::durable && error == Errc::full && (has_scanned() || (!grows && can_reclaim()))) return false;
         return std::unexpected(std::move(error));

@@ -89,9 +89,9 @@ public:
         return std::max(large_bytes_min() - 1, state_.live_bytes / 64);
     }
 
-    // The amount of disk space to reserve. It is twice the segment size, so that the cleaner can still copy a whole
-    // segment after erases have used their quarter of the reserve. A new store reserves less, because its segments are
-    // still small: the next one is at most twice the size of the largest so far.
+    // Returns the amount of disk space to reserve: twice the segment size. Erases may use up to a quarter of the
+    // reserve, which still leaves the cleaner enough to copy a whole segment. A new store reserves less, because its
+    // segments are still small: the next segment is at most twice the size of the largest so far.
     std::size_t reserve_bytes() const KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable) {
             if (state_.options.log.spare_bytes_max == 0) return 0;

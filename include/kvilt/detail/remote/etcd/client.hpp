@@ -343,9 +343,9 @@ private:
         return call;
     }
 
-    // Decides from its reply to a Status request whether a server is usable. A server that rejects the request has
-    // authentication enabled, and is assumed to be usable. That is safe even if it belongs to another cluster: it will
-    // then reject our token too, and logging in again will reveal its cluster ID.
+    // Decides whether a server is usable, based on its reply to a Status request. If the server rejects the request, it
+    // has authentication enabled and we assume that it is usable. This is safe even if it belongs to another cluster:
+    // it will then reject our token too, and logging in again will reveal its cluster ID.
     Verdict judge(const Reply& status, const Request& request) {
         if (!status.ok()) {
             const Outcome outcome = outcome_of(status.status, status.details);

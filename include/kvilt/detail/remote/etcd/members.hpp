@@ -14,8 +14,8 @@ inline bool is_loopback(Bytes host) noexcept {
     return host == "localhost" || host == "::1" || host.starts_with("127.");
 }
 
-// Returns the HOST:PORT endpoints of all voting members except the sender of the list, which the client already reaches
-// at `via`. Omits URLs that cannot reach those members from this machine.
+// Returns the HOST:PORT endpoints of the other voting members. The member that sent `list` is left out, because the
+// client is already connected to it at `via`. URLs that are unusable from this machine are skipped.
 inline std::vector<std::string> other_members(const MemberList& list, Bytes via, bool tls) {
     constexpr std::size_t urls_max = 4; // per member, because each endpoint costs a channel
     const Bytes scheme = tls ? "https://" : "http://";

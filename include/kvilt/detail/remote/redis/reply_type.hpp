@@ -138,8 +138,8 @@ inline std::vector<std::string> parse_node_ids(const Reply& reply) {
     return ids;
 }
 
-// Returns a field of the reply to INFO (lines of the form "name:value") or to HELLO or CONFIG GET (an array of names
-// and values). Empty if the reply has no such field. Valid as long as the reply.
+// Returns the value of the field `name`, or an empty view if there is no such field. The result points into `reply`.
+// Accepts replies to INFO ("name:value" lines) and to HELLO or CONFIG GET (an array of alternating names and values).
 inline Bytes field_of(const Reply& reply, Bytes name) noexcept {
     for (std::size_t n = 0; n + 1 < reply.elements.size(); n += 2)
         if (reply.elements[n].text == name) return reply.elements[n + 1].text;
