@@ -1,4 +1,5 @@
-// Counts forks in a process that locks no directory, so that fork_guard.hpp also protects remote connections.
+// Starts the fork counter that fork_guard.hpp relies on. Locking a directory normally starts it, but remote stores lock
+// no directory and still need to protect their connections.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>

@@ -71,7 +71,7 @@ private:
     Link* newest_ = nullptr;
 };
 
-// A copyable pointer to a backend that knows whether the backend is still open. Dereferencing it after the backend has
+// A copyable backend pointer that tracks whether the backend is still open. Dereferencing it after the backend has
 // closed throws kvilt::Exception, so a missing check() never causes a use after free.
 template <class Backend>
 class BackendRef {

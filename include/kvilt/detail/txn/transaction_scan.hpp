@@ -51,7 +51,7 @@ private:
 
     static constexpr std::size_t run_keys_min = 16; // for fewer keys, stepping is cheaper than a seek
 
-    // A run of write-set keys that one step has skipped because the scan found no visible entry at or between them.
+    // Consecutive write-set keys that the scan skipped in a single step. The range they span has no visible entries.
     struct Run {
         bool at_start = false; // the scan found no entry before these keys either
         std::size_t keys = 0;

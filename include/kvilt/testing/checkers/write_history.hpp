@@ -47,7 +47,8 @@ public:
 
     // Returns the writes that a read may have seen. All of them started before the read ended. If the read returned a
     // value, the only candidate is the write of that value. If the read found nothing, the candidates are the erases
-    // that have the read's version. If such a read has no version, they are all erases plus the initial state.
+    // that have the read's version. If it found nothing and has no version, every erase is a candidate, and so is the
+    // initial state.
     KVILT_DECL std::vector<WriteEvent> visible_to(const Operation& read) const;
 
     // Returns the event for an operation that modifies the key.

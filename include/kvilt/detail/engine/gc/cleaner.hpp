@@ -78,7 +78,7 @@ public:
         return {};
     }
 
-    // Frees the segments that have been scanned (invariant 4). If any step fails, none of them is freed until the next
+    // Frees the segments that have been scanned (invariant 4). If any step fails, no segment is freed until the next
     // call. Freeing only some could let recovery restore an old segment without the tombstones of a newer one, and
     // erased keys would reappear. `copied_to` is the lowest segment that may contain copies.
     KVILT_REQUIRES(maintainer_lock)

@@ -32,8 +32,8 @@ public:
         : access_(std::move(access)), endpoints_(std::move(endpoints)), check_(check) {}
 
     // Returns a verified connection. On error, no user command has been sent. Fails with Errc::unavailable if the
-    // server is unreachable or unrelated to this store's servers, and with Errc::io if it rejects the user or its
-    // certificate is not trusted.
+    // server is unreachable or unrelated to this store's servers, and with Errc::io if the server rejects the user or
+    // presents an untrusted certificate.
     Result<Lease> connect(Server& server, bool replica_reads, const TimeLimit& until) {
         KVILT_TRY_ASSIGN(connection, server.connect(replica_reads, until));
         if (!connection->is_verified()) [[unlikely]]
