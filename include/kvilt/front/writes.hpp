@@ -180,7 +180,7 @@ public:
     /// scans skip the whole range at once, and the space is reclaimed in the background. Inside a transaction, the keys
     /// are erased one at a time.
     ///
-    /// @retval Errc::invalid_argument The lower bound of `range` exceeds the 64 KiB limit on keys.
+    /// @retval Errc::invalid_argument The upper bound of `range` is longer than 1 GiB.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.

@@ -50,7 +50,7 @@ inline Result<void> check_fits_ring(Bytes key, Bytes value) {
 
 // The key under which the target stores the progress of a copy. It cannot be mistaken for a row key, because it would
 // encode the map number 0 in a two-byte form that is used only for numbers from 248 up. The field names of CopyState
-// are part of the format: see docs/formats/maps.md. docs/formats/maps.md.
+// are part of the format: see docs/formats/maps.md.
 inline constexpr Bytes copy_state_key("\xffkvilt:m\xf8\0", 10);
 
 struct CopyState {

@@ -168,7 +168,7 @@ private:
     void step_stored() { stored_valid_ = step(*stored_, direction_); }
 
     // Seeks within the write set. A forward scan moves to the first key at or after `gap`, and a reverse scan moves to
-    // the last key before it. An empty `gap` stands for the position after the last key.
+    // the last key before it. If `gap` is std::nullopt, it stands for the position after the last key.
     void seek_own(std::optional<Bytes> gap) {
         const auto& writes = source_.writes->writes();
         at_ = gap ? writes.lower_bound(*gap) : writes.end();

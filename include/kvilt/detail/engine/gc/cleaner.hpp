@@ -154,8 +154,8 @@ public:
         return {};
     }
 
-    // Returns true if a freshly recovered log is mostly garbage. The threshold is much lower than for a running store,
-    // because every open has to read the whole log.
+    // Returns true if a freshly recovered log is mostly garbage. The fixed allowance on top of twice the live data is
+    // much smaller than a running store's slack, because every open has to read the whole log.
     bool overdue() KVILT_REQUIRES(writer_lock) {
         sweep_ranges(~std::size_t{0});
         return sizes_.log_bytes() > 2 * state_.live_bytes + 4 * sizes_.first_segment_bytes();

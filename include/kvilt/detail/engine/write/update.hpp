@@ -79,7 +79,7 @@ private:
         if (!wanted) return {};
         KVILT_TRY(check_sizes(0, record.cell.value.size()));
         const std::size_t bytes = LogRecord::bytes_for(record);
-        // An empty value is an erase. It frees memory overall, even though it leaves a cell behind.
+        // An erase has an empty value. It frees memory overall, even though it leaves a cell behind.
         const bool grows = !record.cell.value.empty();
         KVILT_TRY_ASSIGN(ready, engine_.writer().prepare(bytes, grows));
         outcome.blocked = !ready;
