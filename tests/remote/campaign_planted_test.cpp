@@ -133,3 +133,44 @@ TEST_CASE("a failover may restore an older value but cause no other anomaly") {
     CHECK(judge("w1 r1 w2 w3 w4 r4 r4 r2 r3").starts_with("after the failover"));
     CHECK(judge("w1 r1 w2 w3 w4 r4 r4 r2 w5 r2").starts_with("after the failover"));
 }
+
+TEST_CASE("a write in flight at the end of a failover is lost or takes effect before its response") {
+    constexpr faults::Failover failover{.copied_us = 19, .begin_us = 19, .end_us = 39};
+    faults::FailoverChecker checker;
+    // `slow` overlaps the end of the failover and the first two operations of `after`.
+    const auto allows = [&](Operation slow, const std::string& after) {
+        sim::Operations operations = history("w1 w2 w3 " + after);
+        slow.client = 1;
+        slow.start_us = 25;
+        slow.end_us = 59;
+        operations.push_back(slow);
+        const std::string wrong = checker.check(operations, failover);
+        CHECK((wrong.empty() || wrong.starts_with("after the failover: not linearizable")));
+        return wrong.empty();
+    };
+
+    constexpr Operation erase{.kind = Operation::Kind::erase};
+    CHECK(allows(erase, "w4 r4 r0"));
+    CHECK(allows(erase, "r3 r3 r3"));     // lost
+    CHECK(!allows(erase, "w4 r4 r4 r0")); // after its response
+    CHECK(!allows(erase, "w4 r0 r4"));
+
+    constexpr Operation write{.kind = Operation::Kind::write, .value = 9};
+    CHECK(allows(write, "w4 r4 r9"));
+    CHECK(allows(write, "r3 r3 r3"));
+    CHECK(!allows(write, "w4 r4 r4 r9"));
+
+    Operation swap{.kind = Operation::Kind::compare_and_set, .value = 9, .expected = 2};
+    CHECK(allows(swap, "r2 r2 r9"));
+    CHECK(allows(swap, "r1 r1 r1"));
+    CHECK(!allows(swap, "r2 r2 r2 r9"));
+    CHECK(!allows(swap, "r3 r3 r9")); // the new primary did not hold 2
+
+    // Only a compare-and-set without a response has seen the value that survived.
+    swap.outcome = Operation::Outcome::unknown;
+    sim::Operations operations = history("w1 w2 w3 w8 r9");
+    operations[3] = {.kind = swap.kind, .value = 8, .expected = 9, .swapped = false, .start_us = 40, .end_us = 48};
+    swap.start_us = 25;
+    operations.push_back(swap);
+    CHECK(checker.check(operations, failover) == "");
+}

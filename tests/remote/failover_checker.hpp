@@ -24,8 +24,9 @@ struct Failover {
 
 // What a failover may do: the key goes back to a value that it had at `copied_us` or later, and until `end_us` a read
 // may return any such value, because two servers answer. Everything else must be linearizable: what was answered
-// before, and what begins after, if one of these values was there at first. No read ever returns a value of a write
-// that has failed.
+// before, and what begins after, if one of these values was there at first. A write that is in flight at `end_us` is
+// either lost with the old primary, or executed by the new one before its response. No read ever returns a value of a
+// write that has failed.
 class FailoverChecker {
 public:
     // Returns the violation, or an empty string. Each value must be written only once.
@@ -52,6 +53,10 @@ public:
     bool lost() const noexcept { return lost_; }
 
 private:
+    static Operation::Kind kind_that_leaves(kvilt::sim::ValueId value) {
+        return value == kvilt::sim::no_value ? Operation::Kind::erase : Operation::Kind::write;
+    }
+
     // All values that clients have seen.
     static Operations reads_in(const Operations& operations) {
         Operations reads;
@@ -87,19 +92,32 @@ private:
         return !linearizable_(rest).empty();
     }
 
-    // What begins after the failover must be linearizable from one of the values that were there.
+    // What begins after the failover must be linearizable from one of the values that were there. The first operation
+    // writes this survivor at 1 us. Writes in flight start at 0 us, so they can be ordered before it, and thus be lost.
     std::string check_rest(const Operations& operations, std::uint64_t end_us) {
-        Operations rest{{.kind = Operation::Kind::write, .start_us = 0, .end_us = 0}};
-        for (const Operation& one : operations)
-            if (one.start_us > end_us || one.outcome == Operation::Outcome::unknown) rest.push_back(one);
+        Operations rest{{.kind = Operation::Kind::write, .start_us = 1, .end_us = 1}};
+        for (Operation one : operations) {
+            if (one.start_us > end_us || one.outcome == Operation::Outcome::unknown) {
+                rest.push_back(one);
+            } else if (one.outcome == Operation::Outcome::ok && one.changes() && one.end_us >= end_us) {
+                one.start_us = 0;
+                rest.push_back(one);
+                // The old primary may have held the expected value.
+                if (one.kind == Operation::Kind::compare_and_set)
+                    rest.push_back({.kind = kind_that_leaves(one.expected), .value = one.expected, .end_us = 0});
+            }
+        }
         std::vector<kvilt::sim::ValueId> survivors{kvilt::sim::no_value, kvilt::sim::never_us}; // the last: unseen
-        for (const Operation& read : reads_in(rest)) survivors.push_back(read.value);
+        for (const Operation& one : rest) {
+            if (one.kind == Operation::Kind::read) survivors.push_back(one.value);
+            if (one.kind == Operation::Kind::compare_and_set && one.swapped) survivors.push_back(one.expected);
+        }
         std::sort(survivors.begin(), survivors.end());
         survivors.erase(std::unique(survivors.begin(), survivors.end()), survivors.end());
         std::string wrong;
         for (const kvilt::sim::ValueId survivor : survivors) {
             rest[0].value = survivor;
-            rest[0].kind = survivor == kvilt::sim::no_value ? Operation::Kind::erase : Operation::Kind::write;
+            rest[0].kind = kind_that_leaves(survivor);
             wrong = linearizable_(rest);
             if (wrong.empty()) return {};
         }
