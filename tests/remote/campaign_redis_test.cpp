@@ -35,7 +35,7 @@ public:
         faults::ServerFaults chaos(servers_, seed);
         std::vector<std::string> keys;
         for (int n = 0; n < 9; ++n) keys.push_back(std::to_string(seed) + "/" + std::to_string(n));
-        const auto before = servers_.owners();
+        const auto before = settled_owners();
         faults::Clients clients(stores_, keys, seed);
         std::this_thread::sleep_for(200ms);
         const auto masters = servers_.masters();
@@ -45,7 +45,7 @@ public:
         failover.begin_us = faults::now_us();
         const auto at_begin = servers_.owners();
         fault_ = chaos.inject(chaos.any_fault(), victim);
-        const auto at_end = servers_.owners();
+        const auto at_end = settled_owners();
         failover.end_us = faults::now_us();
         std::this_thread::sleep_for(200ms);
         const sim::Histories histories = clients.finish();
@@ -73,6 +73,14 @@ public:
     std::size_t lost() const noexcept { return lost_; }
 
 private:
+    // Returns the owners once their predecessors have stepped down. On a busy machine, a failover can happen at any
+    // time.
+    std::map<std::size_t, std::string> settled_owners() {
+        auto owners = servers_.owners();
+        servers_.wait_until_healthy();
+        return owners;
+    }
+
     RedisServers servers_{{.node_timeout_ms = 500, .first_user = faults::network().user_of_servers()}};
     std::vector<Store> stores_{};
     sim::LinearizabilityChecker<> linearizable_{};
