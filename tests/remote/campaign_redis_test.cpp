@@ -37,6 +37,9 @@ public:
         for (int n = 0; n < 9; ++n) keys.push_back(std::to_string(seed) + "/" + std::to_string(n));
         const auto before = settled_owners();
         faults::Clients clients(stores_, keys, seed);
+        // Let the replicas lag for a moment, so that a client that reads from them is caught.
+        for (std::size_t n = 0; n < servers_.size(); ++n)
+            if (!servers_.is_master(n)) servers_.ask(n, "CLIENT PAUSE 100 WRITE");
         std::this_thread::sleep_for(200ms);
         const auto masters = servers_.masters();
         const std::size_t victim = seed % 3 == 0 ? chaos.any_server() : masters[seed % masters.size()];
@@ -94,7 +97,8 @@ private:
 // Returns in how many of the runs the checkers find the bug.
 template <faults::Bug bug>
 std::uint64_t found_in(std::uint64_t runs) {
-    Campaign<faults::Planted<OnRedis, bug>> campaign(1); // then more writes get no answer
+    // Waiting for a replica leaves more writes without an answer, but hides stale reads.
+    Campaign<faults::Planted<OnRedis, bug>> campaign(bug == faults::Bug::stale_reads ? 0 : 1);
     std::uint64_t found = 0;
     for (std::uint64_t seed = 1; seed <= runs; ++seed) found += campaign.run(seed).starts_with("key ");
     return found;
