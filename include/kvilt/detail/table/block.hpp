@@ -179,7 +179,6 @@ public:
     static std::size_t tail_bytes(std::size_t count) noexcept { return count * 8 + round_up(count * 2, 8); }
 
     std::size_t count() const noexcept { return count_; }
-    std::size_t skip() const noexcept { return skip_; }
     const char* entries_end() const noexcept { return data_ + entries_bytes_; }
     std::uint64_t head(std::size_t ordinal) const noexcept {
         return coding::load<std::uint64_t>(entries_end() + ordinal * 8);
