@@ -523,3 +523,141 @@ TEST_CASE("salvage rejects invalid requests before creating anything") {
     check_error(salvage_store<Bitcask>(world), Errc::incompatible, "has SSTables");
     CHECK_FALSE(world.files().exists("saved").value());
 }
+
+TEST_CASE("salvage reports the commits of a WAL segment that is missing or overwritten") {
+    MemoryWorld world(small_files);
+    auto options = small<Bitcask>();
+    options.log.segment_bytes_max = 4_KiB;
+    Bitcask store = Bitcask::open("store", options, world.environment()).value();
+    Content content;
+    for (int n = 0; n < keys; ++n) store.put(key(n), content[key(n)] = std::string(100, 'v')).value(); // commit n + 1
+    store.close().value();
+    const std::string path = "store/log-000002";
+    SUBCASE("missing") { world.files().remove(path).value(); }
+    SUBCASE("overwritten") { world.replace(path, std::string(4_KiB, 'x')).value(); }
+    const SalvageReport report = salvage_store<Bitcask>(world).value();
+    const Keys wrong = wrong_keys(open<Bitcask>(world, "saved").value(), content);
+    REQUIRE_FALSE(report.losses.empty());
+    const SalvageLoss& loss = report.losses.front();
+    CHECK(loss.kind == SalvageLoss::Kind::commits);
+    Keys reported;
+    for (Sequence commit = loss.first_commit; commit <= std::min<Sequence>(loss.last_commit, keys); ++commit)
+        reported.insert(key(static_cast<int>(commit) - 1));
+    CHECK((!wrong.empty() && wrong.size() < keys / 2));
+    CHECK(reported == wrong);
+}
+
+TEST_CASE("salvage reports zeroed commits that were durable when the store was last opened") {
+    MemoryWorld world(small_files);
+    Bitcask store = open<Bitcask>(world).value();
+    for (int n = 0; n < 3; ++n) store.put(key(n), "value").value();
+    store.close().value();
+    store = open<Bitcask>(world).value();
+    const auto after = world.kill(); // so the manifest does not list the segment as sealed
+    std::string bytes = after->contents("store/log-000001").value();
+    const std::size_t last_frame = bytes.find(key(2)) - LogRecord::header_bytes - Frame::header_bytes;
+    std::fill(bytes.begin() + static_cast<std::ptrdiff_t>(last_frame), bytes.end(), '\0');
+    after->replace("store/log-000001", bytes).value();
+    const SalvageReport report = salvage_store<Bitcask>(*after).value();
+    CHECK(report.entries == 2);
+    REQUIRE(report.losses.size() == 1);
+    CHECK(report.losses[0].first_commit == 3);
+}
+
+TEST_CASE("salvage applies a range tombstone to older keys only") {
+    MemoryWorld world(small_files);
+    Tree store = open<Tree>(world).value();
+    Content content;
+    for (int n = 0; n < keys; ++n) store.put(key(n), content[key(n)] = "old").value();
+    store.flush().value();
+    store.erase_range(range(key(5), key(85))).value(); // too many keys for point tombstones
+    content.erase(content.lower_bound(key(5)), content.lower_bound(key(85)));
+    store.put(key(20), content[key(20)] = "written afterwards").value();
+    SUBCASE("from the WAL") {}
+    SUBCASE("from the manifest") { store.flush().value(); }
+    store.close().value();
+    const SalvageReport report = salvage_store<Tree>(world).value();
+    CHECK(report.losses.empty());
+    CHECK(report.entries == content.size());
+    check_copy<Tree>(world, "saved", content);
+}
+
+TEST_CASE("salvage does not mistake a file of a newer format for a damaged one") {
+    MemoryWorld world(small_files);
+    Tree store = open<Tree>(world).value();
+    fill(store);
+    store.close().value();
+    std::string kind;
+    SUBCASE("a WAL segment") { kind = "/log-"; }
+    SUBCASE("an SSTable") { kind = "/table-"; }
+    for (auto [path, bytes] : files_in(world)) {
+        if (!path.contains(kind)) continue;
+        if (auto header = FileHeader::read(bytes, "log")) {
+            ++header->version;
+            header->write(bytes.data(), "log");
+        } else if (kind == "/table-") {
+            const std::size_t at = bytes.size() - table_file::Footer::bytes;
+            auto footer = table_file::Footer::read(Bytes(bytes).substr(at), bytes.size()).value();
+            ++footer.format_version;
+            bytes.resize(at);
+            footer.append_to(bytes);
+        }
+        world.replace(path, bytes).value();
+    }
+    check_error(salvage_store<Tree>(world), Errc::incompatible, "newer version");
+}
+
+TEST_CASE("salvage infers the layout of a sharded store from its shards if the root manifest is lost") {
+    MemoryWorld world(small_files);
+    auto options = small<Shards>();
+    options.partition.shards = 3;
+    Shards::open("store", options, world.environment()).value().close().value();
+    const auto formats = salvaging::stored_formats(world.environment(), "store").value();
+    for (const auto& [path, bytes] : files_in(world))
+        if (!path.contains("/shard-")) world.files().remove(path).value();
+    CHECK_FALSE(formats.empty());
+    CHECK(salvaging::stored_formats(world.environment(), "store").value() == formats);
+    remove_files(world, "manifest-");
+    check_error(salvage_store<Shards>(world), Errc::incompatible, "more shards than expected");
+}
+
+TEST_CASE("salvage rejects an older copy that has no catalogue") {
+    MemoryWorld world(small_files);
+    Tree store = open<Tree>(world).value();
+    store.checkpoint("older").value();
+    {
+        auto accounts = Accounts::open(store, "accounts").value();
+        for (int n = 0; n < keys; ++n) accounts.put({n, "owner of " + key(n)}).value();
+    }
+    store.compact().value();
+    store.close().value();
+    damage(world, "table-", "accounts");
+    check_error(salvage_store<Tree>(world, "older"), Errc::not_found, "older has no maps or tables");
+}
+
+TEST_CASE("a salvage report describes each loss in one line and escapes binary keys") {
+    using Lost = SalvageLoss::Kind;
+    SalvageReport report{.entries = 7, .reindexed_tables = {"accounts"}};
+    report.losses = {{.kind = Lost::blocks, .file = "t", .offset = 512, .keys = {std::string("a\0", 2), "b\"\xff"}},
+                     {.kind = Lost::commits,
+                      .file = "l",
+                      .first_commit = 4,
+                      .last_commit = sequence_max,
+                      .probable_keys = {"x", "y"}},
+                     {.kind = Lost::commits, .file = "l", .offset = 64},
+                     {.kind = Lost::partial_commit,
+                      .file = "l",
+                      .keys = {"a", std::string("c\0", 2)},
+                      .first_commit = 2,
+                      .last_commit = 3},
+                     {.kind = Lost::catalogue, .file = "store"}};
+    CHECK(report.to_string() == R"(7 entries were copied; these keys are lost or may be stale:
+t at offset 512: unreadable blocks; keys above "a" below "b\x22\xff"
+l at offset 0: unreadable commits 4 and later; any key, probably "x" "y"
+l at offset 64: unreadable records that log cleaning had moved; any key
+l at offset 0: commits 2 to 3 were copied, but their part in another shard is lost; keys from "a" through "c"
+store: catalogue entries of maps or tables are lost, so their rows cannot be opened: )"
+                                R"(salvage the store again with an older copy, such as a restored backup
+the indexes of table accounts will be rebuilt when the program opens it
+)");
+}
