@@ -455,3 +455,62 @@ TEST_CASE("removing a backup follows no symbolic link") {
     store.close().value();
     CHECK(Tree::open(directory / "store").value().get("key").value() == "value");
 }
+
+TEST_CASE("files larger than the copy buffer are copied whole") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    Tree store = Tree::open("store", {.log = {.segment_bytes_min = 4_MiB}}, world.environment()).value();
+    Content content;
+    for (int key = 0; key < 25; ++key) {
+        content[key] = std::string(100'000, static_cast<char>('a' + key));
+        store.put(std::to_string(key), content[key]).value();
+    }
+    Backups backups("backups", world.environment());
+    backups.add(store).value(); // from the WAL
+    store.flush().value();
+    backups.add(store).value(); // from an SSTable
+    REQUIRE(world.contents(paths_in(world, "store", "table-").front()).value().size() > 2_MiB);
+    for (const unsigned number : {1U, 2U}) CHECK((restored<Tree>(backups, world, number) == content));
+    world.inject({.kind = CallKind::link, .os_code = EXDEV, .for_ever = true});
+    store.checkpoint("copy").value();
+    CHECK((content_of(Tree::open("copy", {}, world.environment()).value()) == content));
+}
+
+TEST_CASE("a WAL segment with a corrupt header is not backed up") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    Tree store = Tree::open("store", {}, world.environment()).value();
+    store.put("key", "value").value();
+    world.flip("store/log-000001", 16, 1).value();
+    Backups backups("backups", world.environment());
+    check_refused(backups.add(store), Errc::corruption, "the header of WAL segment 1 is damaged");
+    CHECK(backups.list().value().empty());
+}
+
+TEST_CASE("an SSTable that is corrupted at the destination fails the backup and the error names the copy") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    Tree store = Tree::open("store", {}, world.environment()).value();
+    Content content;
+    change(store, content, keys, 0);
+    store.flush().value();
+    world.on_call([&](const Call& call) {
+        if (call.kind == CallKind::sync && call.done && call.path.contains(".incomplete/table-"))
+            world.flip(call.path, 1000, 1).value();
+    });
+    Backups backups("backups", world.environment());
+    check_refused(backups.add(store), Errc::corruption, "backups/000001.incomplete/table-");
+    world.on_call({});
+    backups.add(store).value();
+    CHECK(restored<Tree>(backups, world, 0) == content);
+}
+
+TEST_CASE("an SSTable that still has its temporary name is backed up") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    Tree store = Tree::open("store", {}, world.environment()).value();
+    Content content;
+    change(store, content, keys, 0);
+    world.inject({.kind = CallKind::rename, .for_ever = true, .path = "store/table-"});
+    store.flush().value();
+    REQUIRE(paths_in(world, "store", "table-").front().ends_with(table_file::new_table_suffix));
+    Backups backups("backups", world.environment());
+    backups.add(store).value();
+    CHECK(restored<Tree>(backups, world, 0) == content);
+}

@@ -11,6 +11,8 @@
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"
+#include "../error_of.hpp"
+#include <algorithm>
 #include <thread>
 
 using namespace kvilt;
@@ -398,4 +400,39 @@ TEST_CASE("a subscriber blocks until there is a new commit") {
     while (commits < 200) commits += feed.next(1min).value().has_value();
     writer.join();
     CHECK(!feed.next().value());
+}
+
+TEST_CASE("history is copied on a file system without hard links") {
+    MemoryWorld world;
+    world.inject({.kind = CallKind::link, .os_code = EPERM, .for_ever = true});
+    auto store = open<Cleaned>(world, {.log = small_segments});
+    const std::string begin = subscribe(store).value().position();
+    SUBCASE("and survives a power loss") {
+        overwrite(store);
+        REQUIRE(store.stats().cleaned_segments > 5);
+        store.sync().value();
+        const auto after = world.crash(CrashChoice::nothing_unsynced());
+        auto again = open<Cleaned>(*after, {.log = small_segments});
+        auto feed = subscribe(again, begin).value();
+        CHECK(std::ranges::count(rest(feed), '\n') == 400);
+    }
+    SUBCASE("and a failed copy is a gap that leaves no file") {
+        world.inject({.kind = CallKind::write, .for_ever = true, .path = "history-0"});
+        overwrite(store);
+        CHECK(thrown_by([&] { (void)subscribe(store, begin).value().next().value(); }) == Errc::gap);
+        const auto names = world.files().list("store").value();
+        for (const std::string& name : names) CHECK(!name.starts_with("history-0"));
+    }
+}
+
+TEST_CASE("on a full disk history is trimmed to make room for the reserved space") {
+    MemoryWorld world;
+    auto store = open<Cleaned>(world, {.log = small_segments});
+    overwrite(store);
+    store.close().value(); // releases the reserved space
+    store = open<Cleaned>(world, {.log = small_segments});
+    REQUIRE(!world.files().exists("store/ballast").value());
+    world.set_capacity(world.used_bytes());
+    CHECK(store.put("key", "value"));
+    CHECK(world.files().exists("store/ballast").value());
 }

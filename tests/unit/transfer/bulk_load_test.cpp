@@ -518,3 +518,27 @@ TEST_CASE("a bulk load fails permanently after put() throws") {
     }
     CHECK(thrown > 0);
 }
+
+TEST_CASE("a bulk load that finds no room in the manifest leaves no files and the store stays writable") {
+    MemoryWorld world;
+    auto store = One::open("store", {}, world.environment()).value();
+    store.put("a", "old").value();
+    store.flush().value();
+    const auto tables = [&] {
+        auto names = world.files().list("store").value();
+        std::erase_if(names, [](const std::string& name) { return !name.starts_with("table-"); });
+        return names;
+    };
+    const auto before = tables();
+    world.inject({.kind = CallKind::reserve, .os_code = ENOSPC, .for_ever = true, .path = "manifest-"});
+    {
+        BulkLoad load(store);
+        load.put(std::string(60'000, 'k'), "loaded"); // the manifest stores the first and last key of each SSTable
+        const auto done = load.commit();
+        REQUIRE(!done);
+        CHECK(done.error() == Errc::full);
+    }
+    CHECK(tables() == before);
+    CHECK(store.put("b", "new"));
+    CHECK(content_of(store) == Content{{"a", "old"}, {"b", "new"}});
+}
