@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include <exception>
+#include <sstream>
 #include <string>
 
 using namespace kvilt;
@@ -61,4 +62,12 @@ TEST_CASE("an Answer converts to and from a Result and distinguishes false from 
     CHECK(Answer<std::optional<int>>(failure(Errc::io, "read")).value_or(std::nullopt) == std::nullopt);
     CHECK(contains(failed).value_or(true));
     static_assert(sizeof(Answer<bool>) == sizeof(Result<bool>));
+}
+
+TEST_CASE("an error prints its message and can be moved out of an exception") {
+    Exception exception(refused().error());
+    std::ostringstream stream;
+    stream << exception.error();
+    CHECK(stream.str() == "open store: not found: shop holds no store");
+    CHECK(std::move(exception).error().message() == stream.str());
 }

@@ -318,3 +318,17 @@ TEST_CASE("scans and snapshots stay correct while runs of keys disappear and are
         }
     }
 }
+
+TEST_CASE("a search for the start of an empty range that runs out of steps hides no live key") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    auto store = Expiring::open("store", {}, world.environment()).value();
+    for (std::uint64_t key = 0; key <= 8'000; ++key) store.put(key_of(key), "").value();
+    store.flush().value();
+    for (std::uint64_t n = 0; n < 6'000; ++n) // in random order, so that no search starts yet
+        if (const std::uint64_t key = n * 7919 % 6'000; key != 100) store.erase(key_of(key)).value();
+    for (std::uint64_t key = 6'000; key < 8'000; ++key) store.erase(key_of(key)).value();
+    std::vector<std::pair<std::string, std::string>> left{{key_of(8'000), ""}, {key_of(100), ""}};
+    CHECK(some_of(store.scan(all()).reverse()) == left);
+    std::swap(left[0], left[1]);
+    CHECK(some_of(store.scan(all())) == left);
+}

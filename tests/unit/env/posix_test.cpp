@@ -226,6 +226,9 @@ TEST_CASE("system errors have an error code and a message that suggests a fix") 
     CHECK(refusal(ENOSPC).message() == "write: no space: /data/f: free some disk space (No space left on device)");
     CHECK(refusal(EIO).message() == "write: input/output error: /data/f (Input/output error)");
     CHECK(refusal(EMFILE).message().find("ulimit -n") != std::string::npos);
+    CHECK(refusal(ENFILE).message().contains("fs.file-max"));
+    CHECK(refusal(ENOMEM).message().contains("vm.max_map_count"));
+    CHECK(refusal(EROFS).message().contains("remount"));
 }
 
 TEST_CASE("a closed file rejects all calls and closes only once") {

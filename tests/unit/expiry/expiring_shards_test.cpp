@@ -220,3 +220,21 @@ TEST_CASE("several threads may race to write the first TTL while others take sna
     world.clock().advance(1h);
     CHECK(store.scan(all()).begin() == std::default_sentinel);
 }
+
+TEST_CASE("expiry stops being a conflict only while a transaction keeps the writers of all shards blocked") {
+    using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
+    MemoryWorld world;
+    auto store = Shards::open("store", {.partition = {.shards = 2}}, world.environment()).value();
+    for (int n = 1; n <= 9; ++n) store.put(std::to_string(n), "", {.expires_in = std::chrono::seconds(n)}).value();
+    bool intrudes = false;
+    SUBCASE("no other thread writes") {}
+    SUBCASE("another thread outwaits the lease") { intrudes = true; }
+    int runs = 0;
+    transact(store, [&](auto& t) {
+        CHECK(t.ttl(std::to_string(++runs)).value() == 1s);
+        world.clock().advance(1s);
+        if (intrudes && runs == 4) std::thread([&] { store.put("other", "").value(); }).join();
+        t.put("written", "");
+    }).value();
+    CHECK(runs == (intrudes ? 8 : 4)); // these two attempts block other writers
+}

@@ -467,3 +467,28 @@ TEST_CASE("events of other stores wait for a transaction to end and any thread m
     CHECK(first.of(EventKind::flush).size() == 1);
     CHECK(second.of(EventKind::flush).size() == 1);
 }
+
+TEST_CASE("a monitored store forwards get_many() and verify() and checkpoint()") {
+    Watched<WatchedTree> watched;
+    WatchedTree& store = *watched.store;
+    store.put("a", "1").value();
+    CHECK(metrics_of(store)[StoreCall::get_many].percentile(0.5) == 0ns); // no call was recorded yet
+    const auto found = store.get_many({"a", "b"}).value();
+    CHECK(found[0] == "1");
+    CHECK(!found[1]);
+    CHECK(name_of(StoreCall::get_many) == "get_many");
+    CHECK(store.verify().value() > 0);
+    store.checkpoint("copy").value();
+    CHECK(watched.of(EventKind::flush).size() == 1); // delivered before checkpoint() returned
+    CHECK(Tree::open("copy", {}, watched.world.environment()).value().get("a").value() == "1");
+}
+
+TEST_CASE("plain statistics are exported to Prometheus as gauges") {
+    Stats stats;
+    stats.memtable_keys = 7;
+    stats.shards = 2;
+    stats.writable = false;
+    const std::string text = stats.prometheus("shop_");
+    CHECK(text.contains("# TYPE shop_memtable_keys gauge\nshop_memtable_keys 7\n"));
+    CHECK(text.ends_with("\nshop_shards 2\n# TYPE shop_writable gauge\nshop_writable 0\n"));
+}

@@ -322,3 +322,45 @@ TEST_CASE("a closed store rejects every call") {
     CHECK_THROWS_AS((void)store.scan(all()), Exception);
     CHECK(!store.stats().writable);
 }
+
+TEST_CASE("a read-only store refuses a checkpoint that would omit the records in its WAL") {
+    StoreFixture fixture;
+    fixture.fill();
+    const auto refused = fixture.open({.read_only = true}).value().checkpoint("copy");
+    REQUIRE(!refused);
+    CHECK(refused.error() == Errc::read_only);
+    CHECK(!fixture.environment.files->exists("copy").value());
+    fixture.open().value().flush().value();
+    fixture.open({.read_only = true}).value().checkpoint("copy").value();
+    CHECK(Ledger::open("copy", {}, fixture.environment).value().get("last").value() == "in the log");
+}
+
+TEST_CASE("sizes and intervals that are out of range are rejected by name") {
+    StoreFixture fixture;
+    const auto rejects = [&](const auto& opened, const char* reason) {
+        return !opened && opened.error() == Errc::invalid_option && message_contains(opened.error(), reason);
+    };
+    CHECK(rejects(fixture.open({.log = {.segment_bytes_min = 4_KiB - 1}}), "segment_bytes_min must be at least"));
+    CHECK(rejects(fixture.open({.log = {.segment_bytes_min = 8_KiB, .segment_bytes_max = 4_KiB}}),
+                  "segment_bytes_max must not be below"));
+    using test_stores::SharedTree;
+    CHECK(
+        rejects(SharedTree::open("store", {.log = {.sync = Sync::interval, .sync_interval = 0ms}}, fixture.environment),
+                "sync_interval must be"));
+    CHECK(rejects(
+        test_stores::ExpiringTree::open("store", {.table = {.cache_bytes_max = 64_KiB - 1}}, fixture.environment),
+        "cache_bytes_max must be"));
+}
+
+TEST_CASE("an SSTable that is truncated while it is open is reported as corrupt") {
+    StoreFixture fixture;
+    auto store = test_stores::ExpiringTree::open("store", {}, fixture.environment).value();
+    store.put("key", "value").value();
+    store.flush().value();
+    for (const auto& [name, bytes] : fixture.files())
+        if (name.starts_with("table-")) fixture.world.truncate("store/" + name, 8).value();
+    const auto found = store.get("key");
+    REQUIRE(!found.has_value());
+    CHECK(found.error() == Errc::corruption);
+    CHECK(message_contains(found.error(), "truncated while it was open"));
+}

@@ -826,3 +826,27 @@ TEST_CASE("scans that skip a transaction's own erases match std::map") {
     World world;
     check(world.open<MergedTrees>({.partition = {.shards = 3}}));
 }
+
+TEST_CASE("a query of one shard is revalidated by value once the log no longer has the commits since the snapshot") {
+    World world;
+    auto store = world.open<HashedTrees>({.partition = {.shards = 3}});
+    auto orders = Orders::open(store, "orders").value();
+    const auto runs_if_written = [&](const Order& order) {
+        int runs = 0;
+        transact(store, [&](auto& t) {
+            const std::string ids = ids_in(t.in(orders).query("ann"));
+            if (++runs == 1) {
+                std::thread([&] {
+                    orders.put(order).value();
+                    store.flush().value();
+                }).join();
+            }
+            t.put("ids", ids);
+        }).value();
+        return runs;
+    };
+    orders.put({"ann", 1, "open", 10}).value();
+    CHECK(runs_if_written({"ann", 1, "open", 10}) == 1); // the same row again
+    CHECK(runs_if_written({"ann", 2, "open", 10}) == 2);
+    CHECK(store.get("ids").value() == "1 2 ");
+}
