@@ -113,6 +113,11 @@ TEST_CASE("the laws catch a codec that breaks the order") {
               .starts_with("the encoding does not preserve the order of keys"));
 }
 
+TEST_CASE("the laws catch a codec that loses part of a key") {
+    CHECK(laws::check_key_codec(std::vector<bank::Truncated>{{256}}) ==
+          "a key changes in an encode/decode round trip (samples 0 and 0)");
+}
+
 TEST_CASE("types without a codec cannot be keys") {
     static_assert(CodableKey<const char*> && CodableKey<std::string_view> && CodableKey<char[4]>);
     static_assert(CodableKey<char> && CodableKey<bank::Currency> && !CodableKey<bank::Loose>);

@@ -60,6 +60,11 @@ struct ShoutedCodec {
     static void append(std::string& to, const Shouted& one) { to.append(one.text).append("!"); }
 };
 
+struct Truncated { // its codec keeps only the low byte
+    std::uint16_t number = 0;
+    auto operator<=>(const Truncated&) const = default;
+};
+
 } // namespace bank
 
 BOOST_HANA_ADAPT_STRUCT(bank::Day, year, month);
@@ -93,6 +98,15 @@ struct kvilt::KeyCodec<bank::Backward> {
         const bank::Backward key{from.fixed<std::uint16_t>()};
         if (from.done()) return key;
         return failure(Errc::corruption, "decode key");
+    }
+};
+
+template <>
+struct kvilt::KeyCodec<bank::Truncated> {
+    static void append(std::string& to, const bank::Truncated& key) { to += static_cast<char>(key.number); }
+    static Result<bank::Truncated> decode(Bytes bytes) {
+        if (bytes.size() != 1) return failure(Errc::corruption, "decode key");
+        return bank::Truncated{static_cast<std::uint8_t>(bytes[0])};
     }
 };
 

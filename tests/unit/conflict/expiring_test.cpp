@@ -14,11 +14,21 @@ struct Early : conflict::Expiring { // a value has a microsecond less than is le
     }
 };
 
+struct NothingLasts : conflict::Expiring { // a value without a deadline has no time left
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
+        return Expiring::ttl(deadline == no_deadline ? now : deadline, now);
+    }
+};
+
 } // namespace
 
 TEST_CASE("Expiring satisfies the TTL laws") { CHECK(laws::check_conflict<conflict::Expiring>() == ""); }
 
 TEST_CASE("the laws catch a policy that expires values early") { CHECK(laws::check_conflict<Early>() != ""); }
+
+TEST_CASE("the laws catch a policy that expires values without a deadline") {
+    CHECK(laws::check_conflict<NothingLasts>() == "ttl() is not longest for a value that never expires");
+}
 
 TEST_CASE("a stamp takes eight bytes with a deadline and none without") {
     CHECK(DeadlineStamp(no_deadline).bytes().empty());

@@ -37,6 +37,28 @@ struct RevivesErased : Lww {
     static bool drops_incoming(const Cell& present, const Cell& incoming) { return !covers(incoming, present); }
 };
 
+// Wrong policies that differ only in the value that join() gives the winning stamp.
+enum class JoinedValue { literal, of_loser, concatenated, invented };
+template <JoinedValue joined, bool total>
+struct JoinsValues : Lww {
+    static constexpr bool total_order = total;
+    static Cell join(const Cell& a, const Cell& b, std::string& scratch) {
+        if (same_cell(a, b)) return a;
+        Cell winner = Lww::covers(a, b) ? a : b;
+        const Bytes lost = Lww::covers(a, b) ? b.value : a.value;
+        scratch = joined == JoinedValue::concatenated ? std::string(winner.value).append(lost) : "z";
+        winner.value = joined == JoinedValue::literal ? Bytes("z") : joined == JoinedValue::of_loser ? lost : scratch;
+        return winner;
+    }
+    static bool covers(const Cell& a, const Cell& b) {
+        std::string scratch;
+        return same_cell(join(a, b, scratch), a);
+    }
+};
+struct AcceptsTombstones : Lww {
+    static bool well_formed(const Cell&) { return true; }
+};
+
 template <class C>
 OwnedCell stamped(const WriteStamp& by, Kind kind, Bytes value, const OwnedCell* present = nullptr) {
     std::string scratch;
@@ -223,4 +245,19 @@ TEST_CASE("the laws catch a non-commutative join and a join that resurrects eras
     }
     CHECK(ties.starts_with("join is not commutative"));
     CHECK(revived.starts_with("a write does not cover its context"));
+}
+
+TEST_CASE("the laws catch a join with the wrong value and a policy that accepts the engine's tombstones") {
+    const std::vector cells{stamped<Lww>({.node = {0}, .incarnation = 1}, Kind::put, "a"),
+                            stamped<Lww>({.node = {1}, .incarnation = 1}, Kind::put, "b")};
+    CHECK(laws::check_conflict<Lww>(cells) == "");
+    CHECK(laws::check_conflict<JoinsValues<JoinedValue::literal, true>>(cells) ==
+          "the result of join() points outside its inputs and the scratch buffer");
+    CHECK(laws::check_conflict<JoinsValues<JoinedValue::of_loser, true>>(cells) ==
+          "join() returns neither input although total_order is true");
+    CHECK(laws::check_conflict<JoinsValues<JoinedValue::concatenated, false>>(cells) ==
+          "joining the result with one of its inputs changes it");
+    CHECK(laws::check_conflict<JoinsValues<JoinedValue::invented, false>>(cells) ==
+          "join() returns a value that is in neither input");
+    CHECK(laws::check_conflict<AcceptsTombstones>(cells).starts_with("well_formed() accepts a Kind::tombstone"));
 }

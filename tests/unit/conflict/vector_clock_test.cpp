@@ -60,6 +60,11 @@ struct Concatenation { // a wrong merge: keeps duplicates and the order of its a
 struct First {
     static std::string merge(std::span<const Bytes> siblings) { return std::string(siblings.front()); }
 };
+struct LargerOfFirstTwo { // a wrong merge: it ignores a third sibling
+    static std::string merge(std::span<const Bytes> siblings) {
+        return std::string(siblings.size() == 1 ? siblings[0] : std::max(siblings[0], siblings[1]));
+    }
+};
 struct Mean { // a wrong merge: the mean, which is not associative
     static std::string merge(std::span<const Bytes> siblings) {
         std::size_t sum = 0;
@@ -260,6 +265,7 @@ TEST_CASE("the merge laws catch incorrect merge functions") {
     CHECK(laws::check_merge<Union>(samples) == "");
     CHECK(laws::check_merge<Concatenation>({"a", "b"}) == "merge is not idempotent: \"a\"");
     CHECK(laws::check_merge<First>(samples) == "merge is not commutative: \"\" \"a\"");
+    CHECK(laws::check_merge<LargerOfFirstTwo>({"a", "b"}) == "merge is not commutative: \"a\" \"a\" \"b\"");
     CHECK(laws::check_merge<Mean>({"xx", "xxxxxx"}) ==
           "merging the result with one of its inputs changes it: \"xx\" \"xxxxxx\"");
 }

@@ -50,11 +50,49 @@ std::size_t bytes_with_agreeing_hashes(Index& index, std::uint64_t keys) {
     return index.bytes_used();
 }
 
+// The reference memtable with a planted bug.
+struct PlantedMemTable : memtable::Reference {
+    enum class Bug { finds_nothing, seeks_before_inclusively, restarts_after_changes };
+    static inline Bug bug{};
+
+    struct Index : Reference::Index {
+        using Reference::Index::Index;
+        LogRecord* find(Bytes key) const { return bug == Bug::finds_nothing ? nullptr : Reference::Index::find(key); }
+
+        struct Cursor : Reference::Index::Cursor {
+            using Correct = Reference::Index::Cursor;
+            explicit Cursor(const Index& of) : Correct(of), index(of), count(of.count()) {}
+            void seek_before(Bytes key) {
+                Correct::seek_before(std::string(key).append(bug == Bug::seeks_before_inclusively ? 1 : 0, '\0'));
+            }
+            void next() {
+                bug == Bug::restarts_after_changes&& index.count() != count ? seek_first() : Correct::next();
+            }
+            const Index& index;
+            std::size_t count;
+        };
+    };
+};
+
 } // namespace
 
 TEST_CASE("the reference memtable satisfies the memtable laws") {
     MESSAGE("KVILT_SEED=", seed());
     CHECK(laws::check_memtable<memtable::Reference>(seed(), 400, 500) == "");
+}
+
+TEST_CASE("the laws catch a memtable that misses keys, misplaces cursors or uses too much memory") {
+    using Bug = PlantedMemTable::Bug;
+    const auto violation = [](Bug bug) {
+        PlantedMemTable::bug = bug;
+        return laws::check_memtable<PlantedMemTable>(1, 100, 100);
+    };
+    CHECK(violation(Bug::seeks_before_inclusively).starts_with("seek_before() does not find the last key"));
+    CHECK(violation(Bug::restarts_after_changes).starts_with("a cursor returns keys out of order"));
+    CHECK(violation(Bug::finds_nothing).starts_with("find() does not return a key's newest record"));
+    CHECK(laws::check_memtable_memory<PlantedMemTable>(100'000, 1, 10, 100) ==
+          "a key that was not erased is missing (seed 1)");
+    CHECK(laws::check_memtable_memory<PlantedMemTable>(100, 1, 10, 100).starts_with("the index still uses "));
 }
 
 TEST_CASE("hash memtables satisfy the laws") {

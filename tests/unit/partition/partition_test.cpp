@@ -114,6 +114,20 @@ struct TooFewNodes : CorrectMap {
     explicit TooFewNodes(const CorrectPolicy::Options& options, std::size_t = 1) : CorrectMap(options, 1) {}
 };
 
+struct UnstableVersion : CorrectMap {
+    using CorrectMap::CorrectMap;
+    auto placement_version() const { return CorrectMap::placement_version() + ++asked; }
+    static inline std::uint32_t asked = 0;
+};
+
+// Wrong partitions: their capabilities do not describe their maps.
+struct DeclaresOrder : CorrectPolicy {
+    static constexpr Capabilities provides{Capability::sharded, Capability::ordered_placement};
+};
+struct HidesShards : CorrectPolicy {
+    static constexpr Capabilities provides{};
+};
+
 // A wrong partition: claims an order that it does not have.
 struct FalselyOrdered : CorrectPolicy {
     static constexpr Capabilities provides{Capability::sharded, Capability::ordered_placement};
@@ -167,6 +181,11 @@ TEST_CASE("the laws catch a partition that falsely claims to be ordered") {
               .starts_with("an earlier shard is owned by a later node"));
 }
 
+TEST_CASE("the laws catch capabilities that contradict the map") {
+    CHECK(laws::check_partition<DeclaresOrder>({}, seed()).starts_with("Map::ordered disagrees with"));
+    CHECK(laws::check_partition<HidesShards>({.shards = 2}, seed()).starts_with("the map has several shards, but"));
+}
+
 TEST_CASE("the laws catch wrong owners as well as wrong orders and replicas") {
     CHECK(violation_of<CorrectMap>() == "");
     CHECK(violation_of<OwnerOutOfRange>().starts_with("a shard is owned by a node that does not exist"));
@@ -175,6 +194,7 @@ TEST_CASE("the laws catch wrong owners as well as wrong orders and replicas") {
     CHECK(violation_of<NodeMissing>().starts_with("the preference list of a shard does not contain every node once"));
     CHECK(violation_of<AppendsToOrder>().starts_with("a shard's preference list is not deterministic"));
     CHECK(violation_of<Unstable>().starts_with("identical options produce different layouts"));
+    CHECK(violation_of<UnstableVersion>().starts_with("identical options produce different placement versions"));
     CHECK(violation_of<IgnoresSites>({.nodes = spread_out()})
               .starts_with("the replicas of a shard are on too few sites"));
     CHECK(violation_of<IgnoresSites>({.nodes = {{.rack = "a"}, {.rack = "a"}, {.rack = "b"}}})

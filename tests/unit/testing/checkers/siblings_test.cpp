@@ -89,6 +89,8 @@ TEST_CASE("replaced values and values that were never written must not exist at 
     CHECK(check_lost_updates({with_values(read(0, no_value, 0, 5), {1}), with_values(write(0, 1, 20, 30), {})}, {1})
               .ends_with("contains 1 before it was written"));
     CHECK(check_lost_updates({one, one}, {1}).ends_with("is written twice, but this checker requires unique values"));
+    CHECK(check_lost_updates({with_values(write(0, no_value, 0, 10), {})}, {})
+              .ends_with("value 0 is reserved for an absent key"));
 }
 
 TEST_CASE("a value that an erase covered must not be read again") {

@@ -60,6 +60,15 @@ TEST_CASE("the files of MemoryWorld satisfy the laws") {
     CHECK(laws::check_file_system(on.world.kill()->files(), "/db", test_seed() + 1) == "");
 }
 
+TEST_CASE("the laws catch a file system that fails a call or leaves a file behind") {
+    WorldFixture failing;
+    failing.world.inject({.kind = CallKind::sync, .for_ever = true});
+    CHECK(laws::check_file_system(failing.world.files(), "db").starts_with("a call fails unexpectedly: "));
+    WorldFixture littered;
+    littered.create("db/stray", "");
+    CHECK(laws::check_file_system(littered.world.files(), "db").contains(" must "));
+}
+
 TEST_CASE("searching for data skips pages of zeros") {
     WorldFixture at;
     const auto file = at.create("db/f", "");

@@ -83,6 +83,8 @@ TEST_CASE("setting a node's clock changes only its wall clock") {
     clock.jump(700us);
     clock.sleep_for(10us);
     CHECK(clock.wall_time() == WallTime(1'000'050us));
+    clock.jump(Duration::max());
+    CHECK(clock.wall_time() == WallTime::max());
 }
 
 TEST_CASE("the hash of events is the same on all platforms and differs for different events") {

@@ -101,6 +101,10 @@ TEST_CASE("membership changes are drawn within bounds and can be printed") {
               {.kind = Fault::Kind::join, .start_us = 5, .end_us = 5, .node = no_node, .amount = 2},
               {.kind = Fault::Kind::leave, .start_us = 6, .end_us = 6, .node = {1}},
           }) == "join a node, capacity 2, from 5 us\ndrain node 1, from 6 us\n");
+    CHECK(text_of(Faults{
+              {.kind = Fault::Kind::split_shard, .start_us = 7, .end_us = 7, .node = no_node, .amount = 3},
+              {.kind = Fault::Kind::move_shard, .start_us = 8, .end_us = 8, .node = {1}, .amount = 4},
+          }) == "split at key 3, from 7 us\nmove shard of key 4 to node 1, from 8 us\n");
 }
 
 TEST_CASE("after all steps of a schedule the network is healthy again") {
