@@ -35,7 +35,6 @@ public:
         for (const Range& range : std::exchange(ranges_, {})) add_without_writes(range);
     }
 
-    std::size_t count() const noexcept { return writes_.size() + ranges_.size(); }
     const std::map<Bytes, const LogRecord*>& writes() const noexcept { return writes_; }
     const std::vector<Range>& ranges() const noexcept { return ranges_; }
 
