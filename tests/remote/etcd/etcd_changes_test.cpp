@@ -70,6 +70,19 @@ TEST_CASE("a change feed subscriber on etcd") {
         CHECK(copy.ttl("short").value().value() > 59min);
     }
 
+    SUBCASE("gets a gap error for a position from another cluster or from the future") {
+        using remote::etcd::ChangeFeed;
+        auto foreign = ChangeFeed::decode(feed.position()).value();
+        auto future = foreign;
+        foreign.cluster += 1;
+        future.revision += 100;
+        for (const auto& position : {foreign, future}) {
+            const Error refused = subscribe(config, ChangeFeed::encode(position)).error();
+            CHECK(refused == Errc::gap);
+            CHECK(refused.subject.starts_with("the position belongs to another cluster"));
+        }
+    }
+
     SUBCASE("does not miss an erased key that etcd has just compacted") {
         config.put("a", "1").value();
         const std::string position = subscribe(config).value().position();

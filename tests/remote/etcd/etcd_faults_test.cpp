@@ -111,9 +111,11 @@ TEST_CASE("a store on a three-member etcd cluster") {
         servers.kill(left);
         CHECK(hurried.get("a", level::one).error() == Errc::unavailable);
         CHECK(hurried.put("a", "3").error() == Errc::unavailable);
+        const auto not_taken = hurried.snapshot();
         for (std::size_t n = 0; n < 3; ++n) servers.start(n);
         const auto value = config.get("a").value();
         CHECK((value == "1" || value == "2"));
+        CHECK(not_taken.get("a").error().subject == "no server was reachable when the snapshot was taken");
     }
 }
 
@@ -133,6 +135,13 @@ TEST_CASE("etcd rejects a wrong password and an unencrypted connection; no error
     Config config = Config::open(options).value();
     config.put("a", "1").value();
     CHECK(config.get("a").value() == "1");
+
+    remote::etcd::Options named = options;
+    named.tls.server_name = "localhost";
+    CHECK(Config::open(named).value().get("a").value() == "1");
+    named.tls.server_name = "elsewhere.example.org";
+    named.call_time_max = 1s;
+    CHECK(Config::open(named).error() == Errc::unavailable);
 
     options.credentials.password = "secret";
     const Error refused = Config::open(options).error();

@@ -35,6 +35,26 @@ TEST_CASE("an address that lacks a port or is a URL is rejected immediately") {
         CHECK(Config::open({.endpoints = {address}}).error() == Errc::invalid_option);
 }
 
+TEST_CASE("etcd options that cannot work are rejected immediately") {
+    const std::vector<std::string> endpoints{"127.0.0.1:1"};
+    CHECK(Config::open({.endpoints = {}}).error() == Errc::invalid_option);
+    CHECK(Config::open({.endpoints = endpoints, .call_time_max = std::chrono::seconds(0)}).error() ==
+          Errc::invalid_option);
+    const Error unreadable =
+        Config::open({.endpoints = endpoints, .tls = {.enabled = true, .ca_file = "/nowhere"}}).error();
+    CHECK(unreadable == Errc::invalid_option);
+    CHECK(unreadable.os_code == ENOENT);
+}
+
+TEST_CASE("an unfamiliar etcd error is a rejection only if its status rules out that the request ran") {
+    using namespace remote::etcd;
+    for (const auto status : {GRPC_STATUS_INVALID_ARGUMENT, GRPC_STATUS_PERMISSION_DENIED, GRPC_STATUS_UNIMPLEMENTED})
+        CHECK(outcome_of(status, "unfamiliar") == Outcome::refused);
+    for (const auto status : {GRPC_STATUS_UNAVAILABLE, GRPC_STATUS_DEADLINE_EXCEEDED, GRPC_STATUS_INTERNAL})
+        CHECK(outcome_of(status, "unfamiliar") == Outcome::unknown);
+    CHECK(rejection("put", "unfamiliar").error().subject == "the server rejected the request: unfamiliar");
+}
+
 TEST_CASE("a store on etcd") {
     if (!EtcdServers::installed()) return;
     using namespace std::chrono_literals;
@@ -54,6 +74,32 @@ TEST_CASE("a store on etcd") {
         config.apply(batch).value();
         CHECK(!config.get("a").value());
         CHECK(config.get("b").value() == "2");
+    }
+
+    SUBCASE("keeps the keys that a batch writes after erasing their range") {
+        for (const char* key : {"a", "b", "c", "d", "e", "f"}) config.put(key, "old").value();
+        Batch batch;
+        batch.put("c", "erased");
+        batch.add({.key = "b", .cell = {.kind = Kind::range_tombstone, .value = "f"}});
+        for (const char* key : {"b", "d"}) batch.put(key, "new");
+        detail::BackendAccess::backend(config).commit(batch, Always(), WriteOptions()).value();
+        std::string found;
+        for (const auto& [key, value] : config.scan(all())) found.append(key).append("=").append(value).append(" ");
+        CHECK(found == "a=old b=new d=new f=old ");
+    }
+
+    SUBCASE("accepts an empty key only when it has a prefix") {
+        config.put("", "1").value();
+        CHECK(config.get("").value() == "1");
+        CHECK(open("").put("", "1").error() == Errc::invalid_argument);
+    }
+
+    SUBCASE("finds its plain keys behind thousands of another store's keys") {
+        Batch batch;
+        for (int n = 0; n < 8'200; ++n) batch.put(std::to_string(n), ""); // more than one page of names
+        open("big2").apply(batch).value();
+        open("").put("bigz", "1").value(); // as kvilt 0.6.0 wrote it
+        CHECK(open("big").get("z").value() == "1");
     }
 
     SUBCASE("accepts batches of thousands of writes and reports those that are too large") {

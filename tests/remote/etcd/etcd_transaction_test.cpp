@@ -43,6 +43,17 @@ TEST_CASE("a transaction on etcd") {
         CHECK(sum == count * 100);
     }
 
+    SUBCASE("sees the remaining TTL of stored values and of its own writes") {
+        using std::chrono::hours;
+        accounts.put(1, 100, {.expires_in = hours(10)}).value();
+        clock.advance(hours(1));
+        transact(bank, [&](auto& t) {
+            t.in(accounts).put(2, 100, {.expires_in = hours(5)}).value();
+            CHECK(t.in(accounts).ttl(1).value() == hours(9));
+            CHECK(t.in(accounts).ttl(2).value() == hours(5));
+        }).value();
+    }
+
     // Runs a transaction that reads by `read`, and meanwhile `change` once. Returns how often it ran.
     const auto runs_with = [&](auto read, auto change) {
         int runs = 0;

@@ -249,6 +249,27 @@ TEST_CASE("the client supports passwords and TLS and no error leaks the password
     CHECK(Sessions::open(options).error() == Errc::invalid_option);
 }
 
+TEST_CASE("the client presents its certificate and replaces a TLS connection that the server has closed") {
+    if (!RedisServers::installed()) return;
+    RedisServers servers(
+        {.masters = 1, .replicas = 0, .cluster = false, .tls = true, .settings = {"tls-auth-clients yes"}});
+    const std::string& file = servers.certificate().certificate_file;
+    remote::Redis::Options options{
+        .endpoints = servers.tls_endpoints(), .tls = {.enabled = true, .ca_file = file}, .call_time_max = 300ms};
+    CHECK(Sessions::open(options).error() == Errc::unavailable);
+    options.tls.certificate_file = file;
+    CHECK(Sessions::open(options).error() == Errc::invalid_option); // that file contains no key
+    options.tls.key_file = servers.certificate().key_file;
+    options.call_time_max = patience;
+    auto sessions = Sessions::open(options).value();
+    const std::string large(20'000'000, 'x'); // more than the socket buffers hold
+    sessions.put("a", large).value();
+    CHECK((sessions.get("a").value() == large));
+
+    REQUIRE(!servers.ask(0, "CLIENT KILL TYPE normal").starts_with("0"));
+    CHECK(sessions.put("a", "2"));
+}
+
 TEST_CASE("a server with too many clients is reported as unavailable rather than as a wrong password") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false, .password = "hush"});

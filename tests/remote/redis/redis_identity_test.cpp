@@ -83,6 +83,16 @@ TEST_CASE("a single-server store reconnects after a restart but rejects an unrel
     until_answered([&] { return unchecked.put("a", "1"); });
 }
 
+TEST_CASE("a store does not open on a replica outside a cluster") {
+    if (!RedisServers::installed()) return;
+    const RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
+    REQUIRE(servers.ask(0, "REPLICAOF 127.0.0.1 1").starts_with("OK"));
+    CHECK(wait_until([&] {
+        const Error error = Sessions::open({.endpoints = servers.endpoints(), .call_time_max = 100ms}).error();
+        return error == Errc::unavailable && error.subject.contains("is a replica");
+    }));
+}
+
 TEST_CASE("an idle client learns of a failover") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1});

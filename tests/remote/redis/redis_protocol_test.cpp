@@ -35,6 +35,7 @@ std::string random_text(std::mt19937_64& random, std::string_view bytes, std::si
 }
 
 // Answers as a single server, and as the test says for all but the first questions of a client.
+// An empty answer closes the connection.
 class PretendedServer {
 public:
     using Answer = std::function<std::string(const std::string& command)>;
@@ -64,12 +65,13 @@ public:
 
     std::string endpoint{};
     std::atomic<bool> trickles = false; // keeps sending bytes behind each answer
+    std::atomic<bool> hangs_up = false; // closes each connection when it receives anything
 
 private:
     void serve(int client) const {
         ReplyReader commands; // they look like replies
         char bytes[4096];
-        for (ssize_t got = 0; (got = ::recv(client, bytes, sizeof bytes, 0)) > 0;) {
+        for (ssize_t got = 0; (got = ::recv(client, bytes, sizeof bytes, 0)) > 0 && !hangs_up;) {
             commands.feed({bytes, static_cast<std::size_t>(got)});
             while (commands.next() == true) {
                 const std::string& command = commands.reply().elements.at(0).text;
@@ -77,6 +79,7 @@ private:
                 const std::string answer = is_unknown          ? "-ERR unknown command\r\n"
                                            : command == "ROLE" ? "*1\r\n$6\r\nmaster\r\n"
                                                                : answer_(command);
+                if (answer.empty()) ::shutdown(client, SHUT_RDWR);
                 (void)::send(client, answer.data(), answer.size(), MSG_NOSIGNAL);
                 while (trickles && ::send(client, "x", 1, MSG_NOSIGNAL) == 1) std::this_thread::sleep_for(5ms);
             }
@@ -100,6 +103,108 @@ TEST_CASE("a write that is on the primary's disk but on no replica is not acknow
     const auto written = store.put("a", "1", {.sync = true});
     REQUIRE(!written);
     CHECK(written.error() == Errc::unknown);
+}
+
+TEST_CASE("a write has an unknown outcome when its confirmation is lost or malformed") {
+    for (const std::string confirmation : {"", "+1\r\n"}) {
+        PretendedServer server(
+            [&](const std::string& command) { return command == "WAIT" ? confirmation : "+OK\r\n"; });
+        auto store = assemble<remote::Redis>::open(
+                         {.endpoints = {server.endpoint}, .call_time_max = patience, .replicas_min = 1})
+                         .value();
+        const Error error = store.put("a", "1").error();
+        CHECK(error == Errc::unknown);
+        CHECK(error.subject.contains("the connection was lost") == confirmation.empty());
+    }
+}
+
+TEST_CASE("a copy waits for replicas to acknowledge its puts and erases") {
+    std::atomic<bool> replicated = false;
+    PretendedServer server([&](const std::string& command) {
+        return command == "SET" ? "+OK\r\n" : command == "WAIT" && !replicated ? ":0\r\n" : ":1\r\n";
+    });
+    auto store =
+        assemble<remote::Redis>::open({.endpoints = {server.endpoint}, .call_time_max = patience, .replicas_min = 1})
+            .value();
+    auto& node = kvilt::detail::BackendAccess::backend(store);
+    Batch writes[2];
+    writes[0].put("a", "1");
+    writes[1].erase("a");
+    for (const Batch& batch : writes) CHECK(node.write_each(batch).error() == Errc::unknown);
+    replicated = true;
+    for (const Batch& batch : writes) CHECK(node.write_each(batch));
+}
+
+TEST_CASE("a store opens only if it knows its key layout") {
+    // Each call of GET takes the next of `layouts`, and then finds nothing.
+    const auto open = [](std::vector<std::string> layouts, const std::string& scan, const std::string& set) {
+        std::atomic<std::size_t> gets = 0;
+        PretendedServer server([&](const std::string& command) {
+            if (command != "GET") return command == "SCAN" ? scan : set;
+            const std::size_t n = gets++;
+            return n < layouts.size() ? layouts[n] : "$-1\r\n";
+        });
+        const auto store = assemble<remote::Redis>::open(
+            {.endpoints = {server.endpoint}, .prefix = "shop", .call_time_max = patience});
+        return store ? Result<void>() : std::unexpected(store.error());
+    };
+    const std::string no_keys = "*2\r\n$1\r\n0\r\n*0\r\n";
+    CHECK(open({}, no_keys, "+OK\r\n"));
+    CHECK(open({"$6\r\nfuture\r\n"}, no_keys, "+OK\r\n").error() == Errc::incompatible);
+    const Error unlisted = open({}, "-NOPERM no scan\r\n", "+OK\r\n").error();
+    CHECK(unlisted.os_code == EACCES);
+    CHECK(unlisted.subject.contains("set .key_layout"));
+    CHECK(open({}, no_keys, "-ERR broken\r\n").error() == Errc::io);
+
+    // The connection is lost while the layout is being recorded, so the client reads it back.
+    CHECK(open({"$-1\r\n", "$10\r\nterminated\r\n"}, no_keys, ""));
+    const Error unrecorded = open({}, no_keys, "").error();
+    CHECK(unrecorded == Errc::unavailable);
+    CHECK(unrecorded.subject.starts_with("cannot record the key layout"));
+}
+
+TEST_CASE("a failure to connect to Redis is reported as unavailable and names its cause") {
+    PretendedServer server([](const std::string&) { return ""; });
+    const auto fails_with = [](remote::Redis::Options options, const std::string& cause) {
+        options.call_time_max = 100ms;
+        return wait_until([&] { // on a busy machine, the time may run out at an earlier step
+            const Error error = assemble<remote::Redis>::open(options).error();
+            return error == Errc::unavailable && error.message().contains(cause);
+        });
+    };
+    CHECK(assemble<remote::Redis>::open({.endpoints = {}}).error() == Errc::invalid_option);
+    CHECK(fails_with({.endpoints = {"no..host:1"}}, "no..host:1: "));
+    CHECK(fails_with({.endpoints = {server.endpoint}, .credentials = {.password = "hush"}}, server.endpoint));
+    const remote::Redis::Options encrypted{.endpoints = {server.endpoint}, .tls = {.enabled = true}};
+    CHECK(fails_with(encrypted, "the TLS handshake timed out"));
+    server.hangs_up = true;
+    CHECK(fails_with(encrypted, "TLS failed"));
+}
+
+TEST_CASE("a write that Redis cannot accept is rejected before it is sent") {
+    std::atomic<int> writes = 0;
+    PretendedServer server([&](const std::string& command) {
+        if (command == "WAITAOF") return "-ERR unknown command\r\n";
+        ++writes;
+        return "+OK\r\n";
+    });
+    auto store =
+        assemble<remote::Redis>::open({.endpoints = {server.endpoint}, .call_time_max = patience, .value_bytes_max = 3})
+            .value();
+    CHECK(store.put("a", "1234").error().subject == "the value has 4 bytes; the limit is 3");
+    CHECK(store.put("a", "1", {.sync = true}).error() == Errc::invalid_argument);
+    CHECK(writes == 0);
+    CHECK(store.put("a", "123"));
+    CHECK(writes == 1);
+}
+
+TEST_CASE("clearing a tagged batch removes its writes") {
+    remote::TaggedBatch batch("tag");
+    batch.put("a", "1");
+    batch.erase("b");
+    CHECK(batch.count() == 2);
+    batch.clear();
+    CHECK(batch.empty());
 }
 
 TEST_CASE("a copy does not drop a TTL because the server was not ready to report it") {
@@ -210,6 +315,7 @@ TEST_CASE("malformed slot maps and redirections are rejected") {
     CHECK(!slots("*2\r\n" + entry(0, 5, 1) + entry(5, 6, 2)));
     for (const std::string& wrong : {entry(-1, 5, 1), entry(6, 5, 1), entry(0, 16'384, 1), entry(0, 5, 70'000)})
         CHECK(!slots("*1\r\n" + wrong));
+    CHECK(!slots("*1\r\n*3\r\n:0\r\n:5\r\n*1\r\n$1\r\nh\r\n")); // a node without a port
     const auto target = [](const char* text) { return parse_redirection({.type = Reply::Type::error, .text = text}); };
     CHECK(target("MOVED 1 ::1:6379") == remote::Endpoint{"::1", "6379"});
     for (const char* wrong : {"MOVED", "MOVED 1 host", "ASK 1 host:0", "ASK 1 host:12x"}) CHECK(!target(wrong));
