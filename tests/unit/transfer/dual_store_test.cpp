@@ -1,6 +1,7 @@
 // Tests migrating a store without a change feed by writing to both stores.
 #include <kvilt/copy.hpp>
 #include <kvilt/dual_store.hpp>
+#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
@@ -391,4 +392,31 @@ TEST_CASE("close() is rejected during a DualStore copy and inside view() of a re
     both.copy({.on_progress = close_both}).value();
     CHECK(refused > 2);
     CHECK(remote.close());
+}
+
+TEST_CASE("a value that expires while it is being copied from a ring does not lose its TTL") {
+    // Advances by a millisecond whenever the wall time is read.
+    struct TickingClock final : Clock {
+        std::chrono::microseconds monotonic_time() const override { return manual.monotonic_time(); }
+        WallTime wall_time() const override {
+            manual.advance(1ms);
+            return manual.wall_time();
+        }
+        void sleep_for(Duration duration) override { manual.sleep_for(duration); }
+        mutable ManualClock manual{};
+    } ticking;
+    MemoryWorld world;
+    Environment environment = world.environment();
+    environment.clock = &ticking;
+    auto from = ring::Expiring::open("ring", {.partition = {.nodes = 3}}, environment).value();
+    constexpr int attempts = 100;
+    int present = 0;
+    for (int n = 1; n <= attempts; ++n) { // the value expires at each step of the read in turn
+        from.put("key", "value", {.expires_in = n * 1ms}).value();
+        const auto current = collections::read_current(from, {"key"}).value().at(0);
+        present += current.value.has_value();
+        if (current.value) CHECK(current.deadline != no_deadline);
+    }
+    CHECK(present > 0);
+    CHECK(present < attempts);
 }

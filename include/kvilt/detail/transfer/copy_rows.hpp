@@ -210,7 +210,10 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
             KVILT_TRY(detail::view_value(backend, keys[n], {}, [&](Bytes value) { values[n].value = value; }));
             if constexpr (S::template has<Capability::expires>) {
                 KVILT_TRY_ASSIGN(left, backend.ttl(keys[n], {}));
-                if (left) values[n].deadline = DeadlineStamp::read({.stamp = deadline_after(*left).bytes()});
+                if (left)
+                    values[n].deadline = DeadlineStamp::read({.stamp = deadline_after(*left).bytes()});
+                else
+                    values[n].value.reset(); // it has expired or been erased since it was read
             }
         }
     }
