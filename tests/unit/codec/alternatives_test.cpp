@@ -206,3 +206,10 @@ TEST_CASE("a variant stored without names by kvilt 0.6 can still be read and com
     REQUIRE(translation.run(Bytes(stored).substr(4), body));
     CHECK(body == stored.substr(4));
 }
+
+TEST_CASE("compare_and_set() reports a stored value of another type") {
+    Store<> store;
+    store.put("k", first::Deposit{7}).value();
+    CHECK(store.compare_and_set("k", std::vector<int>{7}, "new").error() == Errc::incompatible);
+    CHECK(store.get<first::Deposit>("k").value().has_value());
+}

@@ -88,3 +88,13 @@ TEST_CASE("a duration may widen its representation but not change its unit") {
     CHECK(refused.error().subject.find("field `length` was a duration and is now a duration with a different unit") !=
           std::string::npos);
 }
+
+TEST_CASE("a duration cannot become a time point") {
+    Store<> store;
+    Map<int, CoarserCall>::open(store, "calls").value();
+    struct TimedCall {
+        sys_seconds length{};
+    };
+    const auto refused = Map<int, TimedCall>::open(store, "calls");
+    CHECK(refused.error().subject.contains("field `length` was a duration and is now a time point"));
+}

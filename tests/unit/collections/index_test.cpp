@@ -141,6 +141,36 @@ TEST_CASE("a row gets its unique index entry while another thread writes and era
     CHECK(orders.verify().value() == 1);
 }
 
+TEST_CASE("while another process builds a unique index a writer erases only the entries of its own row") {
+    InMemory store;
+    {
+        auto orders = MoreOrders::open(store, "orders").value();
+        orders.put({"ann", 1, "open", 5}).value();
+        orders.put({"eve", 1, "open", 6}).value();
+    }
+    auto plain = std::optional(Plain::open(store, "orders").value());
+    const auto set_state = [&](collections::IndexState state) { // as the other process would
+        const auto catalogue = collections::catalogue_of(store);
+        auto stored = catalogue->find("orders").value();
+        auto entry = stored.entry;
+        for (auto& index : entry.indexes)
+            if (index.unique) index.state = state;
+        entry.upgrader = state == collections::IndexState::building ? "another program" : "";
+        REQUIRE(catalogue->replace(stored, entry).value());
+    };
+    set_state(collections::IndexState::disabled);
+    plain->put({"bob", 1, "open", 5}).value(); // a duplicate that the build has not reached
+    set_state(collections::IndexState::building);
+    plain->erase("bob", 1).value();
+    plain->put({"eve", 1, "open", 7}).value();
+    CHECK(plain->drop_index({"status", "cents"}).error() == Errc::locked);
+    set_state(collections::IndexState::readable);
+    plain.reset();
+    const auto orders = MoreOrders::open(store, "orders").value();
+    CHECK(ids_in(orders.by<&Order::cents>()) == "ann1 eve1 ");
+    CHECK(orders.verify().value() == 2);
+}
+
 TEST_CASE("an index query without a value returns rows in index order and accepts a range") {
     const auto check = [](auto store) {
         auto orders = MoreOrders::open(store, "orders").value();

@@ -108,6 +108,22 @@ TEST_CASE("a snapshot older than an index cannot query that index") {
     CHECK(store.snapshot().in(seats).by<&Seat::guest>().count().value() == 1);
 }
 
+TEST_CASE("a snapshot can query an index after the table's definition has changed") {
+    struct PricedSeat {
+        std::uint8_t row = 0;
+        std::uint8_t number = 0;
+        std::string guest{};
+        int cents = 0;
+    };
+    Store<> store;
+    auto seats = Seats::open(store, "seats").value();
+    seats.put({1, 1, "ann"}).value();
+    const auto before = store.snapshot();
+    Table<PricedSeat, PrimaryKey<&PricedSeat::row, &PricedSeat::number>>::open(store, "seats").value();
+    seats.put({1, 2, "bob"}).value();
+    CHECK(guests_of(before.in(seats).by<&Seat::guest>()) == "ann ");
+}
+
 TEST_CASE("a transaction that ignores a failed write commits nothing") {
     Store<> store;
     auto bytes = Map<std::uint8_t, int>::open(store, "bytes").value();
@@ -226,4 +242,12 @@ TEST_CASE("integers in tuples and braces do not wrap around") {
     CHECK(values_of(grid.query(257).below(300)) == "");
     CHECK(guests_of(seats.query().from({1, 300})) == "4 ");
     CHECK(guests_of(seats.query().range(std::pair(1, 1), std::tuple(2, -1))) == "2 3 ");
+}
+
+TEST_CASE("erasing a reversed query of more than one chunk erases exactly the last entries") {
+    Store<> store;
+    auto words = Words::open(store, "words").value();
+    for (int n = 1'000; n < 2'200; ++n) words.put(std::to_string(n), n).value();
+    words.erase(words.query().reverse().limit(1'198)).value();
+    CHECK(values_of(words.query()) == "10001001");
 }

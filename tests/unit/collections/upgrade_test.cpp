@@ -15,6 +15,7 @@
 #include "../seed.hpp"
 #include "world.hpp"
 #include <random>
+#include <variant>
 
 using namespace kvilt;
 using namespace collections_test;
@@ -120,6 +121,17 @@ TEST_CASE("an upgrade that runs out of space releases the space it used") {
     }
     CHECK(stored_rows(store).size() == before.size());
     CHECK(Users<User>::open(store, "users").value().put({80, "ann"}));
+}
+
+TEST_CASE("an upgrade that leaves no room to record its cancellation erases its keys first") {
+    InMemory store({.memory_bytes_max = 1_MiB});
+    auto users = std::optional(Users<User>::open(store, "users").value());
+    for (int id = 0; id < 4'000; ++id) users->put({id, std::string(30, 'x')}).value(); // smaller than a catalogue entry
+    users.reset();
+    REQUIRE(!Users<User, Index<&User::name>>::open(store, "users").has_value());
+    CHECK(collections::catalogue_of(store)->find("users")->entry.upgrader.empty());
+    CHECK(stored_rows(store).size() == 4'000);
+    CHECK(Users<User>::open(store, "users").value().put({-1, "ann"}));
 }
 
 TEST_CASE("a disk that fills up during a migration leaves the table readable by one of the two programs") {
@@ -484,6 +496,56 @@ TEST_CASE("a migration through a DualStore converts the rows of every shard") {
     CHECK(ById<TitledUser>::open(both, "users", to_titled).value().migrate().value() == 40);
     const auto copied = ById<TitledUser>::open_existing(to, "users").value();
     for (int id = 0; id < 40; ++id) CHECK(copied.get(id).value()->title == "ann");
+}
+
+TEST_CASE("a program whose type has a field that a conversion removed cannot open the map") {
+    InMemory store;
+    ById<User>::open(store, "users").value().put(1, {1, "ann"}).value();
+    ById<TitledUser>::open(store, "users", to_titled).value().migrate().value();
+    const auto outdated = ById<NotedUser>::open(store, "users"); // a type that the catalogue has never recorded
+    CHECK(outdated.error() == Errc::incompatible);
+    CHECK(outdated.error().subject.contains("removed the field `name`"));
+}
+
+TEST_CASE("an older program preserves an unknown variant field and does not overwrite a row it cannot parse") {
+    struct PayingUser {
+        std::int32_t id = 0;
+        std::variant<std::int32_t, std::string> account{};
+        std::string note{};
+    };
+    InMemory store;
+    auto newer = ById<PayingUser>::open(store, "users").value();
+    newer.put(1, {1, "DE42", "call back"}).value();
+    const auto [key, row] = *stored_rows(store).begin();
+    auto older = ById<User>::open(store, "users").value();
+    older.put(1, {1, "ann"}).value();
+    CHECK(std::get<std::string>(newer.get(1).value()->account) == "DE42");
+    CHECK(newer.get(1).value()->note == "call back");
+
+    const std::string truncated = row.substr(0, row.size() - 1);
+    detail::BackendAccess::backend(store).write(key, Bytes(truncated), Always(), {}).value();
+    CHECK(older.put(1, {1, "bob"}).error() == Errc::corruption);
+    CHECK(stored_rows(store).at(key) == truncated);
+}
+
+TEST_CASE("a table queried through a DualStore is read from the right shard and its indexes forbid writes") {
+    World world;
+    auto from = world.open<HashedTrees>({.partition = {.shards = 4}});
+    InMemory to;
+    add_users(from, 10);
+    Users<User, Index<&User::name>>::open(from, "users").value();
+    auto both = write_to_both(from, to).value();
+    auto users = Users<User>::open(both, "users").value();
+    for (int id = 0; id < 10; ++id) CHECK(users.query(id).count().value() == 1);
+    CHECK(users.put({10, "ann"}).error() == Errc::incompatible);
+    CHECK(!users.get(10).value());
+}
+
+TEST_CASE("the collections in a catalogue of kvilt 0.6.0 are listed by kind") {
+    InMemory store;
+    put_legacy_list(store, {2, {{"counts", 1, "map", "i32", "i32"}, {"users", 2, "table", "i32", "{id:i32}"}}});
+    CHECK(map_names(store).value() == std::vector<std::string>{"counts"});
+    CHECK(table_names(store).value() == std::vector<std::string>{"users"});
 }
 
 TEST_CASE("catalogue I/O for one map does not grow with the number of maps") {

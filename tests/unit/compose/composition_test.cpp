@@ -60,6 +60,19 @@ TEST_CASE("timed syncs are rejected without a background thread") {
     CHECK(Sharded::validate({.log = {.sync = Sync::interval}}).has_value());
 }
 
+TEST_CASE("linearizable replicas must sync every write unless they are declared volatile") {
+    using Exact = replication::Quorum<3, 2, 2, Mode::linearizable>;
+    using Safe = compose::Composition<minimal::Ordered, minimal::DurableLog, table::None, partition::HashMod, Exact,
+                                      minimal::Stamped>;
+    using Volatile = compose::Composition<minimal::Ordered, minimal::DurableLog, table::None, partition::HashMod,
+                                          unsafe::volatile_replicas<Exact>, minimal::Stamped>;
+    CHECK(Safe::validate({.partition = {.nodes = 3}}).has_value());
+    const auto refused = Safe::validate({.log = {.sync = Sync::never}, .partition = {.nodes = 3}});
+    REQUIRE_FALSE(refused);
+    CHECK(refused.error().subject.starts_with("log.sync must be Sync::every_write"));
+    CHECK(Volatile::validate({.log = {.sync = Sync::never}, .partition = {.nodes = 3}}).has_value());
+}
+
 TEST_CASE("a valid composition compiles with the rules as a base class") {
     static_assert(sizeof(Ruled<Plain>) == 1 && sizeof(Ruled<Sharded>) == 1);
     static_assert(Ruled<Plain>::evicting_memtable_stands_alone);

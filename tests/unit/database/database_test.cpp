@@ -97,6 +97,31 @@ TEST_SUITE("database") {
         });
     }
 
+    TEST_CASE("a transaction that waits for another writer commits after it has tried to hold writers back") {
+        on_both_stores([](Database& db, MemoryWorld&) {
+            db.put("count", 0).value();
+            int runs = 0;
+            transact(db, [&](auto& t) {
+                const int count = t.template get<int>("count").value().value();
+                if (++runs <= 4) std::thread([&] { db.put("count", count + 1).value(); }).join();
+                t.put("count", count + 10);
+            }).value();
+            CHECK(runs == 5);
+            CHECK(db.get<int>("count").value() == 14);
+        });
+    }
+
+    TEST_CASE("a scan can be replaced by another") {
+        on_both_stores([](Database& db, MemoryWorld&) {
+            for (const char* key : {"a", "b", "c"}) db.put(key, "1").value();
+            auto entries = db.scan(below("b"));
+            entries = db.scan(from("b"));
+            std::string keys;
+            for (const auto& [key, value] : entries) keys += key;
+            CHECK(keys == "bc");
+        });
+    }
+
     TEST_CASE("an index is built for existing rows and its entries expire with them") {
         on_both_stores([](Database& db, MemoryWorld& world) {
             {

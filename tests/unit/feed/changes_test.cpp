@@ -385,6 +385,38 @@ TEST_CASE("a replica gets the maps and TTLs of the original and maps deliver typ
     CHECK(copy.get("long").value() == "1");
 }
 
+TEST_CASE("a replica or a bulk load without TTL support rejects a commit with TTLs") {
+    MemoryWorld world;
+    auto store = open<Shards>(world, {.partition = {.shards = 2}});
+    auto feed = subscribe(store).value();
+    store.put("short", "1", {.expires_in = 1h}).value();
+    const Commit commit = feed.next().value().value();
+    auto copy = open<Tree>(world, {}, "copy");
+    CHECK(apply(copy, commit, "position").error() == Errc::incompatible);
+    BulkLoad load(copy);
+    load.add(commit.records());
+    CHECK(load.commit().error() == Errc::incompatible);
+    CHECK(!copy.get("short").value());
+    CHECK(!copy.get("position").value());
+}
+
+TEST_CASE("a replica has no position until its initial copy is complete") {
+    MemoryWorld world;
+    const Shards::Options options{.partition = {.shards = 2}};
+    auto store = open<Shards>(world, options);
+    auto copy = open<Shards>(world, options, "copy");
+    for (const char* key : {"a", "b"}) store.put(key, std::string(256_KiB, 'x')).value(); // one chunk each
+    copy.put("position", "of an earlier subscription").value();
+    std::vector<bool> has_position;
+    const auto write = [&](const Commit& commit) {
+        apply(copy, commit, "position").value();
+        has_position.push_back(copy.get("position").value().has_value());
+    };
+    const auto feed = copy_and_subscribe(store, write).value();
+    CHECK(has_position == std::vector{false, false, true});
+    CHECK(copy.get("position").value() == feed.position());
+}
+
 TEST_CASE("a subscriber blocks until there is a new commit") {
     MemoryWorld world;
     Environment environment = world.environment();

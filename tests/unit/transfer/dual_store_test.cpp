@@ -1,5 +1,6 @@
 // Tests migrating a store without a change feed by writing to both stores.
 #include <kvilt/copy.hpp>
+#include <kvilt/database.hpp>
 #include <kvilt/dual_store.hpp>
 #include <kvilt/env/manual_clock.hpp>
 #include <kvilt/expiry.hpp>
@@ -394,6 +395,74 @@ TEST_CASE("close() is rejected during a DualStore copy and inside view() of a re
     CHECK(remote.close());
 }
 
+TEST_CASE("a copy from a store with unordered keys starts over after an error and keeps TTLs") {
+    constexpr auto century = 24h * 36'525; // the remote store's clock stays at 1970
+    Remote remote = Remote::open().value();
+    for (int n = 0; n < 600; ++n) remote.put(std::to_string(n), "value").value();
+    remote.put("timed", "value", {.expires_in = century}).value();
+    Map<int, std::string>::open(remote, "names").value().put(1, "one").value();
+    Sorted sorted;
+    const auto disconnect = [&](const CopyProgress&) { set_failing(remote, 100); };
+    CHECK(error_of(copy(remote, sorted, {.on_progress = disconnect})) == Errc::unavailable);
+    set_failing(remote, 0);
+    CHECK(!content(sorted).empty());
+    CHECK(!sorted.get("timed").value());
+    CHECK(error_of(write_to_both(remote, sorted)) == Errc::exists); // only copy() can resume this copy
+
+    CHECK(copy(remote, sorted).value().entries == 602);
+    CHECK(content(sorted) == content(remote));
+    CHECK(Map<int, std::string>::open(sorted, "names").value().get(1).value() == "one");
+
+    Remote back = Remote::open().value();
+    CHECK(copy(sorted, back).value().entries == 602);
+    CHECK(back.ttl("timed").value() == century);
+    CHECK(back.ttl("0").value() == forever);
+}
+
+TEST_CASE("a copy replays a range erase in order on a target that cannot erase ranges") {
+    const auto check = [](auto& to, int count) {
+        for (int n = 0; n < count; ++n) to.put("b" + std::to_string(n), "old").value();
+        for (const char* key : {"a", "c", "y", "z"}) to.put(key, "old").value();
+        collections::CopyTarget target(to);
+        Batch changes; // as a LiveCopy reads them from the change feed
+        changes.put("b-before", "new");
+        changes.add({.key = "b", .cell = {.kind = Kind::range_tombstone, .value = "c"}});
+        changes.put("b-after", "new");
+        target.write(changes, {.kind = "live copy"}).value();
+        changes.clear();
+        changes.add({.key = "z", .cell = {.kind = Kind::range_tombstone}}); // no upper bound
+        target.write(changes).value();
+        using Content = std::map<std::string, std::string>;
+        CHECK(content(to) == Content{{"a", "old"}, {"b-after", "new"}, {"c", "old"}, {"y", "old"}});
+        CHECK(target.find_state("live copy").value().has_value());
+    };
+    Remote remote = Remote::open().value();
+    check(remote, 1'100); // more than one batch of erases
+    MemoryWorld world;
+    Ring ring = open_ring(world);
+    check(ring, 10);
+}
+
+TEST_CASE("a table with an index cannot be copied to a ring") {
+    Sorted sorted;
+    SUBCASE("in the current catalogue") {
+        Table<Order, PrimaryKey<&Order::user, &Order::id>, Index<&Order::cents>>::open(sorted, "orders").value();
+    }
+    SUBCASE("in the catalogue of kvilt 0.6.0") {
+        const collections::LegacyIndex index{"{cents:i32}", false, 3, true};
+        const collections::LegacyList list{
+            3, {{"counts", 1, "map", "i32", "i32"}, {"orders", 2, "table", "i32", "{cents:i32}", {}, {index}}}};
+        kvilt::detail::BackendAccess::backend(sorted)
+            .write(map_catalogue_key, Bytes(ValueBytes<collections::LegacyList>(list)), Always(), {})
+            .value();
+    }
+    MemoryWorld world;
+    Ring ring = open_ring(world);
+    const auto refused = copy(sorted, ring);
+    REQUIRE(error_of(refused) == Errc::incompatible);
+    CHECK(refused.error().subject.starts_with("a ring cannot hold the table orders"));
+}
+
 TEST_CASE("a value that expires while it is being copied from a ring does not lose its TTL") {
     // Advances by a millisecond whenever the wall time is read.
     struct TickingClock final : Clock {
@@ -419,4 +488,12 @@ TEST_CASE("a value that expires while it is being copied from a ring does not lo
     }
     CHECK(present > 0);
     CHECK(present < attempts);
+}
+
+TEST_CASE("maintenance calls do nothing on a type-erased remote store") {
+    BasicDatabase<Capability::conditional_writes, Capability::expires> db = Remote::open().value();
+    db.put("a", "1").value();
+    CHECK(db.compact());
+    CHECK(db.stats().sequence == 0);
+    CHECK(db.get("a").value() == "1");
 }

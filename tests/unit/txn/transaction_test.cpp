@@ -166,6 +166,28 @@ TEST_CASE("a transaction that fails or throws writes nothing") {
     CHECK(transact(store, [](auto&) {}).error() == Errc::closed);
 }
 
+TEST_CASE("a batch that erases a range aborts a transaction") {
+    InMemory store;
+    store.put("a", 1).value();
+    const auto done = transact(store, [](auto& t) {
+        t.put("b", 2);
+        (void)t.apply(detail::range_tombstones(all()));
+    });
+    CHECK(done.error() == Errc::invalid_argument);
+    CHECK(store.get("a").value());
+    CHECK(!store.get("b").value());
+}
+
+TEST_CASE("a transaction commits if its function returns a successful std::expected<void>") {
+    enum class Refusal { no_funds };
+    InMemory store;
+    CHECK(transact(store, [](auto& t) -> std::expected<void, Refusal> {
+        t.put("paid", 1);
+        return {};
+    }));
+    CHECK(store.get<int>("paid").value() == 1);
+}
+
 TEST_CASE("operations that would bypass a running transaction are rejected") {
     const auto check = [](auto store) {
         auto map = Map<int, int>::open(store, "map").value();
