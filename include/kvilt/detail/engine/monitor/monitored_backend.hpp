@@ -79,7 +79,7 @@ public:
         event.duration = from_us(monitor->now_us() - begin_us);
         std::uint64_t cut = 0;
         backend->for_each_engine([&](auto& engine) {
-            const detail::MutexLock lock(engine.state().writer); // background threads are already running
+            const kvilt::detail::MutexLock lock(engine.state().writer); // background threads are already running
             event.bytes += engine.state().active->log_bytes;
             cut += engine.state().counters.bytes_cut.load();
         });
