@@ -13,11 +13,12 @@
 template <class S, class Check, class Work>
 std::string crash_during(const typename S::Options& options, Check check, Work work) {
     using namespace kvilt;
-    sim::CrashTester crashes({.every = crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
+    const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
+    sim::CrashTester crashes({.every = crash_every(), .only = only}, check);
     MemoryWorld world({.file_bytes_max = 1_MiB});
     auto store = S::open("store", options, world.environment()).value();
     work(store, crashes, world);
     crashes.unwatch(world);
-    MESSAGE(crashes.points() << " crash points, " << crashes.crash_states() << " crashes");
+    CHECK((crashes.crash_states() != 0 || only != 0));
     return crashes.violation();
 }

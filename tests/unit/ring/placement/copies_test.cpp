@@ -315,15 +315,16 @@ TEST_CASE("after a crash at any point of the change the ring opens with either r
             return crash.draw % 2 == 0 ? check_with(former, *after, crash.draw / 2)
                                        : check_with(next, *after, crash.draw / 2);
         };
-        sim::CrashTester crashes({.every = 128 * crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)},
-                                 check);
+        const std::uint64_t every = 128 * crash_every(), every_max = 300;
+        const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
+        sim::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
         typename Copies<to>::Options options;
         options.log.sync = Sync::every_write;
         crashes.watch(world);
         auto changed = Copies<to>::open("ring", options, world.environment()).value();
         changed.cluster().continue_moves().value();
         crashes.unwatch(world);
-        MESSAGE(crashes.points(), " crash points, ", crashes.crash_states(), " crashes");
+        CHECK((crashes.crash_states() != 0 || only != 0));
         CHECK(crashes.violation() == "");
     };
     constexpr std::integral_constant<std::size_t, 1> one;

@@ -209,12 +209,14 @@ TEST_CASE_TEMPLATE("a crash at any point of a split loses nothing and the next s
         reopened->cluster().crash(NodeId{static_cast<std::uint32_t>(crash.draw % 4)}).value();
         return wrong(*reopened);
     };
-    sim::CrashTester crashes({.every = 16 * crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
+    const std::uint64_t every = 16 * crash_every(), every_max = 50;
+    const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
+    sim::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
     crashes.watch(world);
     store.cluster().split(key(1'040)).value();
     store.cluster().split(key(1'020)).value();
     crashes.unwatch(world);
-    MESSAGE(crashes.points() << " crash points, " << crashes.crash_states() << " crashes");
+    CHECK((crashes.crash_states() != 0 || only != 0));
     CHECK(crashes.violation() == "");
 }
 
