@@ -59,7 +59,6 @@ public:
         act_and_send(self, node, what);
     }
 
-    bool is_started(NodeId self) const { return nodes_[self.number].protocol.has_value(); }
     // The reference stays valid when the node restarts.
     const cluster::Swim<>& detector(NodeId self) const { return *nodes_[self.number].protocol; }
     cluster::PeerState state(NodeId at, NodeId of) const {

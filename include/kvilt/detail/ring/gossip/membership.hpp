@@ -98,7 +98,6 @@ private:
 class UpdateQueue {
 public:
     bool empty() const noexcept { return updates_.empty(); }
-    std::size_t size() const noexcept { return updates_.size(); }
 
     // Older states of the node are not told any more.
     void add(const PeerUpdate& update) {

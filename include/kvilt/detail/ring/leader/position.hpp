@@ -35,8 +35,6 @@ struct Position {
 //   u64 term | u64 first, for each, ascending
 class TermHistory {
 public:
-    bool empty() const noexcept { return terms_.empty(); }
-
     void begin(std::uint64_t term, std::uint64_t first) {
         if (terms_.empty() || terms_.back().term < term) terms_.push_back({term, first});
         if (terms_.size() > terms_max) terms_.erase(terms_.begin());
