@@ -1,5 +1,6 @@
 // Checks that the simulation catches bugs planted in policies, messages and operators, one bug at a time.
 #include "ring_campaign.hpp"
+#include <cstdio>
 
 using namespace kvilt;
 using planted::Bug;
@@ -159,4 +160,20 @@ TEST_CASE("planted bug: nodes accept requests sent before a fence") {
             return Fate::send;
         };
     });
+}
+
+TEST_CASE("a failing run is shrunk to fewer operations that still break the guarantee") {
+    const auto make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed); };
+    sim::RingTester<Ring::Parts> tester(make, ring::safe);
+    planted::bug = Bug::value_beats_tombstone;
+    const sim::RingTally tally = tester.run(1, 100, true);
+    const std::string report = tally.broken == 0 ? "" : tester.shrunk(tally.first_broken);
+    planted::bug = Bug::none;
+    CAPTURE(report);
+    unsigned long seed = 0, faults = 0, operations = 0;
+    REQUIRE(std::sscanf(report.c_str(), "seed %lu, shrunk to %lu faults and %lu", &seed, &faults, &operations) == 3);
+    CHECK(seed == tally.first_broken);
+    CHECK(faults < make(seed).faults.size());
+    CHECK(operations < sim::steps_of(make(seed).clients).size() / 2);
+    CHECK(report.contains("not linearizable"));
 }

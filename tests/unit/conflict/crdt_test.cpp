@@ -284,3 +284,10 @@ TEST_CASE("cells of counters and sets satisfy the laws of a join") {
         CHECK(laws::check_conflict<conflict::VectorClock<>>(replicas.samples()) == "");
     }
 }
+
+TEST_CASE("a value that is not a well-formed counter or set operation is rejected") {
+    std::string scratch;
+    for (const Bytes value : {"", "plain", "+short", "r", "r\1\5ab"})
+        CHECK(Crdt::write(nullptr, {}, {.incarnation = 1}, Kind::put, value, scratch).error() ==
+              Errc::invalid_argument);
+}

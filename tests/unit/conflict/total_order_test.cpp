@@ -261,3 +261,13 @@ TEST_CASE("the laws catch a join with the wrong value and a policy that accepts 
           "join() returns a value that is in neither input");
     CHECK(laws::check_conflict<AcceptsTombstones>(cells).starts_with("well_formed() accepts a Kind::tombstone"));
 }
+
+TEST_CASE("a key at the last version number accepts no further write") {
+    std::string stamp, scratch;
+    coding::append(stamp, Version::version_max);
+    stamp += std::string("\3\0\0\0\2\0\0\0\0", 9);
+    const Cell last{Kind::put, stamp, "v"};
+    REQUIRE(Version::well_formed(last));
+    CHECK(Version::write(&last, Version::context(last), {.incarnation = 1}, Kind::put, "w", scratch).error() ==
+          Errc::full);
+}

@@ -305,3 +305,11 @@ TEST_CASE("a pruned cell keeps its siblings and only the vector entries they nee
     CHECK(Clock::join(pruned, cell, joined).stamp == cell.stamp);
     CHECK(Clock::pruned(pruned, joined).stamp == pruned.stamp);
 }
+
+TEST_CASE("a node whose write counter for a key is exhausted accepts no further write") {
+    std::string first, second;
+    const WriteStamp by{.incarnation = 1, .time = conflict::detail::counter_max - 1};
+    const Cell last = Clock::write(nullptr, {}, by, Kind::put, "v", first).value();
+    REQUIRE(Clock::well_formed(last));
+    CHECK(Clock::write(&last, Clock::context(last), by, Kind::put, "w", second).error() == Errc::full);
+}

@@ -342,6 +342,15 @@ TEST_CASE("a key maps to the right shard regardless of prefixes shared by split 
     }
 }
 
+TEST_CASE("the number of split points is limited") {
+    partition::Range::Options options;
+    while (options.splits.size() < partition::Range::splits_max)
+        options.splits.push_back(std::to_string(10'000 + options.splits.size()));
+    CHECK(partition::Range::validate(options));
+    options.splits.emplace_back("z");
+    CHECK(partition::Range::validate(options).error() == Errc::invalid_option);
+}
+
 TEST_CASE("split points must ascend and the error names the offending pair") {
     const auto refused = partition::Range::validate({.splits = {"a", "c", "b\n"}});
     REQUIRE_FALSE(refused);

@@ -341,3 +341,30 @@ TEST_CASE("conflict::Version requires the current context for writes to maps and
     stock.put({1, 4}, {.context = stock.query(1).fetch().value().rows.at(0).context}).value();
     CHECK(stock.get(1).value().value().count == 4);
 }
+
+TEST_CASE("a leader that cannot write steps down and catches up once its disk works again") {
+    MemoryWorld world;
+    auto store = open<Leaders>(world);
+    store.put("k", "before").value();
+    const NodeId leader = first_leader(store, "k");
+    world.inject({.kind = CallKind::write, .for_ever = true, .path = "node-" + std::to_string(leader.number)});
+    const bool acknowledged = store.put("k", "during", {.sync = true}).has_value();
+    const auto read = store.get("k").value();
+    CHECK((read == "during" || (!acknowledged && read == "before")));
+    store.put("k", "after").value();
+    world.clear_faults();
+    store.resume().value();
+    store.cluster().repair().value();
+    CHECK(store.cluster().differences().value() == 0);
+    CHECK(store.via(leader).get("k", {.level = ConsistencyLevel::one}).value() == "after");
+}
+
+TEST_CASE("an empty catch-up page and linearizable requests with Ack::async are rejected") {
+    MemoryWorld world;
+    auto options = small<Leaders>();
+    options.replication.catch_up_page_bytes = 0;
+    CHECK(Leaders::open("ring", options, world.environment()).error() == Errc::invalid_option);
+    auto store = open<Leaders>(world, Ack::async);
+    CHECK(store.put("k", "v", {.level = ConsistencyLevel::linearizable}).error() == Errc::invalid_argument);
+    CHECK(store.get("k", {.level = ConsistencyLevel::linearizable}).error() == Errc::invalid_argument);
+}

@@ -352,3 +352,80 @@ TEST_CASE("health() names the node that a failed join or replace has left withou
         full.check_nothing_lost();
     }
 }
+
+TEST_CASE("replace() carries over the hints that full nodes have no room for") {
+    FullRing full;
+    auto cluster = full.store->cluster();
+    cluster.replace(NodeId{0}, {.directory = "3"}).value();
+    for (const std::uint32_t node : {1U, 2U}) cluster.crash(NodeId{node}).value();
+    for (int n = 0; n < 100; ++n)
+        full.store->via(NodeId{0}).put(key(-1 - n), FullRing::large(n), {.level = ConsistencyLevel::one}).value();
+    for (const std::uint32_t node : {1U, 2U}) (void)cluster.start(NodeId{node}); // it runs, but rejects the hints
+    const std::uint64_t hints = cluster.nodes()[0].hints;
+    REQUIRE(hints != 0);
+    cluster.replace(NodeId{0}, {.directory = "4"}).value();
+    CHECK(cluster.nodes()[0].hints == hints);
+    full.check_nothing_lost();
+}
+
+TEST_CASE("repair() rebuilds a node whose files are damaged but not while another disk is lost") {
+    MemoryWorld world;
+    Careful store = open(world);
+    auto cluster = store.cluster();
+    put_all(store);
+    store.flush().value();
+    cluster.crash(NodeId{1}).value(); // so that it must read its files to compute the digests
+    const auto names = world.files().list("ring/node-1").value();
+    for (const std::string& name : names)
+        if (name.starts_with("table-")) world.flip("ring/node-1/" + name, 20'000, 1).value();
+    cluster.start(NodeId{1}).value();
+    SUBCASE("no other disk is lost") { CHECK(cluster.repair().value().rebuilt == 1); }
+    SUBCASE("another disk is lost") {
+        cluster.crash(NodeId{3}).value();
+        lose_disk(world, "ring/node-3");
+        const auto refused = cluster.repair();
+        REQUIRE(!refused);
+        CHECK(refused.error().message().contains("node 3 is also lost"));
+        cluster.rebuild(NodeId{3}).value();
+        CHECK(cluster.repair().value().rebuilt == 1);
+    }
+    check_all(store);
+}
+
+TEST_CASE("tombstones are not purged while a node cannot sync") {
+    MemoryWorld world;
+    Careful store = open(world, 3);
+    store.put("k", "v").value();
+    store.erase("k").value();
+    store.sync().value();
+    world.inject({.kind = CallKind::sync, .for_ever = true, .path = "node-1"});
+    CHECK(store.cluster().repair().value().purged_keys == 0);
+    world.clear_faults();
+    store.resume().value();
+    CHECK(store.cluster().repair().value().purged_keys == 1);
+    CHECK(store.get("k").value() == std::nullopt);
+}
+
+TEST_CASE("a ring opens without a node whose disk fails at any point of the opening") {
+    for (const CallKind kind : {CallKind::write, CallKind::sync})
+        for (std::uint64_t call = 1;; ++call) {
+            CAPTURE(std::string(name_of(kind)));
+            CAPTURE(call);
+            MemoryWorld world;
+            Careful store = open(world, 3);
+            store.put("k", "v").value();
+            store.close().value();
+            world.inject({.kind = kind, .call = call, .for_ever = true, .path = "node-1"});
+            store = open(world, 3);
+            CHECK(store.get("k").value() == "v");
+            const NodeStatus status = store.cluster().nodes()[1];
+            if (status.is_up) {
+                CHECK(call > 1);
+                break;
+            }
+            CHECK(status.down_reason.value() == Errc::io);
+            world.clear_faults();
+            store.cluster().start(NodeId{1}).value();
+            CHECK(store.get("k", {.level = ConsistencyLevel::all}).value() == "v");
+        }
+}

@@ -197,3 +197,69 @@ TEST_CASE("join leaves the lock file of a directory that another store has open"
     CHECK(joined.error() == Errc::locked);
     CHECK(world.files().exists("disk/LOCK").value());
 }
+
+TEST_CASE("a running node of a ring with leaders is not rebuilt while another disk is lost") {
+    MemoryWorld world;
+    auto store = Leaders::open("ring", small<Leaders>(4), world.environment()).value();
+    for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
+    store.cluster().crash(NodeId{1}).value();
+    lose(world, 1);
+    const auto refused = store.cluster().rebuild(NodeId{0});
+    REQUIRE(!refused);
+    CHECK(refused.error().message().contains("may hold data that no other node has: rebuild node 1 first"));
+    CHECK(store.cluster().nodes()[0].is_up);
+    for (const std::uint32_t node : {1u, 0u}) store.cluster().rebuild(NodeId{node}).value();
+    CHECK(found(store, keys) == keys);
+}
+
+TEST_CASE("a rebuild deletes no file until the other replicas have the values that only this node has") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    auto options = small<Slotted>(3);
+    options.replication.hint_bytes_max = 0;
+    auto store = Slotted::open("ring", options, world.environment()).value();
+    auto cluster = store.cluster();
+    const std::string large(300_KiB, 'v'); // more than a rescue sends in one message
+    for (const std::uint32_t node : {1u, 2u}) cluster.stop(NodeId{node}).value();
+    store.put("large", large, {.level = ConsistencyLevel::one}).value();
+    cluster.stop(NodeId{0}).value();
+    for (const std::uint32_t node : {1u, 2u}) cluster.start(NodeId{node}).value();
+    REQUIRE(store.get("large").value() == std::nullopt);
+
+    cut_off(store, {NodeId{0}});
+    const auto refused = cluster.rebuild(NodeId{0});
+    REQUIRE(!refused);
+    CHECK(refused.error().message().contains("did not accept the rescued data"));
+    cluster.heal_all();
+    CHECK(cluster.rebuild(NodeId{0}).value().cells_saved != 0);
+    CHECK(cluster.differences().value() == 0);
+    CHECK((store.get("large").value() == large));
+}
+
+TEST_CASE("a node is not rebuilt while it cannot deliver its hints to a running node") {
+    MemoryWorld world;
+    auto store = Sloppy::open("ring", small<Sloppy>(5), world.environment()).value();
+    auto cluster = store.cluster();
+    const auto replicas = cluster.owners("k");
+    const auto fallbacks = non_replicas(store, "k");
+    for (const NodeId replica : replicas) cluster.stop(replica).value();
+    store.put("k", "only in hints").value();
+    cut_off(store, fallbacks);
+    for (const NodeId replica : replicas) cluster.start(replica).value();
+    for (const NodeId node : fallbacks) {
+        CHECK(cluster.rebuild(node).error() == Errc::unavailable);
+        CHECK(cluster.nodes()[node.number].hints != 0);
+    }
+    cluster.heal_all();
+    for (const NodeId node : fallbacks) cluster.rebuild(node).value();
+    CHECK(store.get("k", {.level = ConsistencyLevel::all}).value() == "only in hints");
+}
+
+TEST_CASE("two nodes of a ring without files can be rebuilt one after the other") {
+    auto store = InMemory::open(small<InMemory>(3)).value();
+    store.put("k", "v").value();
+    for (const std::uint32_t node : {1u, 2u}) store.cluster().stop(NodeId{node}).value();
+    CHECK(store.cluster().rebuild(NodeId{1}).value().lost == std::vector{NodeId{2}});
+    CHECK(store.cluster().rebuild(NodeId{2}).value().lost.empty());
+    store.cluster().stop(NodeId{0}).value();
+    CHECK(store.get("k").value() == "v");
+}

@@ -1,6 +1,7 @@
 // Tests membership changes that are interrupted by a disk failure.
 
 #include "../ring.hpp"
+#include <limits>
 #include <optional>
 
 using namespace kvilt;
@@ -239,4 +240,53 @@ TEST_CASE("a ring opens without its own directory even after all its original no
     REQUIRE(!lost);
     CHECK(lost.error().message().find("mount its disk there") != std::string::npos);
     CHECK(lost.error().message().find("second-2/MEMBERS-") != std::string::npos);
+}
+
+TEST_CASE("a change with an unknown node or an invalid capacity is rejected") {
+    MemoryWorld world;
+    Slotted store = Slotted::open("ring", small<Slotted>(4), world.environment()).value();
+    auto cluster = store.cluster();
+    CHECK(cluster.leave(NodeId{9}).error() == Errc::invalid_argument);
+    CHECK(cluster.remove(NodeId{9}).error() == Errc::invalid_argument);
+    CHECK(cluster.replace(NodeId{9}, {.directory = "disk"}).error() == Errc::invalid_argument);
+    CHECK(cluster.set_capacity(NodeId{9}, 1).error() == Errc::invalid_argument);
+    for (const double capacity : {0.0, -1.0, 2e9, std::numeric_limits<double>::quiet_NaN()}) {
+        CHECK(cluster.set_capacity(NodeId{0}, capacity).error() == Errc::invalid_argument);
+        CHECK(cluster.join({.capacity = capacity}).error() == Errc::invalid_argument);
+    }
+    CHECK(cluster.nodes().size() == 4);
+}
+
+TEST_CASE("a node is not removed while no other replica of one of its shards is running") {
+    MemoryWorld world;
+    Slotted store = Slotted::open("ring", small<Slotted>(4), world.environment()).value();
+    auto cluster = store.cluster();
+    for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
+    for (const std::uint32_t node : {0U, 1U, 2U}) cluster.stop(NodeId{node}).value();
+    for (const char* directory : {"ring/node-1", "ring/node-2"}) lose_disk(world, directory);
+    const auto refused = cluster.remove(NodeId{0});
+    REQUIRE(!refused);
+    CHECK(refused.error().message().contains("no other running node has a replica of"));
+    cluster.start(NodeId{0}).value();
+    for (const std::uint32_t node : {1U, 2U}) cluster.rebuild(NodeId{node}).value();
+    CHECK(wrong(store) == "");
+}
+
+TEST_CASE("in a ring with leaders a node whose disk fails during a join can be rebuilt") {
+    int failures = 0;
+    for (std::uint64_t sync = 1;; sync += 1 + sync / 2, ++failures) {
+        CAPTURE(sync);
+        MemoryWorld world;
+        auto store = SlottedLeaders::open("ring", small<SlottedLeaders>(4), world.environment()).value();
+        for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
+        world.inject({.kind = CallKind::sync, .call = sync, .for_ever = true, .path = "node-2"});
+        if (store.cluster().join()) break;
+        store.cluster().crash(NodeId{2}).value();
+        world.clear_faults();
+        lose_disk(world, "ring/node-2");
+        store.cluster().rebuild(NodeId{2}).value();
+        store.cluster().continue_moves().value();
+        for (int n = 0; n < keys; ++n) REQUIRE(store.get(key(n)).value() == value(n));
+    }
+    CHECK(failures > 3);
 }

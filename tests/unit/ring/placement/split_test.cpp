@@ -277,3 +277,10 @@ TEST_CASE_TEMPLATE("a node without shards can leave or be removed", Store, Range
     CHECK(store.cluster().health().empty());
     CHECK(store.get("key").value() == "value");
 }
+
+TEST_CASE("an empty or oversized split key is rejected") {
+    MemoryWorld world;
+    Ranged store = Ranged::open("ring", small<Ranged>(3), world.environment()).value();
+    CHECK(store.cluster().split("").error() == Errc::invalid_argument);
+    CHECK(store.cluster().split(std::string(key_bytes_max + 1, 'k')).error() == Errc::invalid_argument);
+}

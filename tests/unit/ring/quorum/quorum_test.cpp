@@ -283,3 +283,33 @@ TEST_CASE("invalid requests to a ring are rejected with a reason") {
     CHECK(Strict::open("ring", options, world.environment()).error() == Errc::invalid_option);
     CHECK(Strict::open("other", small<Strict>(2), world.environment()).error() == Errc::invalid_option);
 }
+
+TEST_CASE("level two is rejected with one replica") {
+    using Single = replication::Quorum<1, 1, 1>;
+    CHECK(Single::write_plan(ConsistencyLevel::two, {}).error() == Errc::invalid_argument);
+    CHECK(Single::read_plan(ConsistencyLevel::two, {}).error() == Errc::invalid_argument);
+}
+
+TEST_CASE("fetch() fails if a value cannot be decoded as the requested type") {
+    MemoryWorld world;
+    auto store = open(world);
+    store.put("k", "no number").value();
+    CHECK(store.fetch<int>("k").error() == Errc::incompatible);
+}
+
+TEST_CASE("a linearizable scan does not return a write whose sync has failed") {
+    using Linearizable = Of<replication::Quorum<3, 2, 2, Mode::linearizable>>;
+    MemoryWorld world;
+    auto store = Linearizable::open("ring", small<Linearizable>(3), world.environment()).value();
+    std::string seen;
+    const auto see = [&](Bytes, Bytes found) { seen = found; };
+    store.put("k", "durable", {.sync = true}).value();
+    store.scan(all(), see).value();
+    REQUIRE(seen == "durable");
+    world.inject({.kind = CallKind::sync, .for_ever = true});
+    REQUIRE(!store.put("k", "volatile", {.sync = true}));
+    CHECK(!store.scan(all(), see));
+    CHECK(seen == "durable");
+    store.scan(all(), see, {.level = ConsistencyLevel::one}).value();
+    CHECK(seen == "volatile");
+}

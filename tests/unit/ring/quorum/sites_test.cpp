@@ -187,3 +187,11 @@ TEST_CASE("a map works on a ring with several sites") {
     CHECK(counts.at(level::one).get(1).value() == 10);
     CHECK(counts.query().count().value() == 1);
 }
+
+TEST_CASE("sites reject level linearizable and also level two if they have one replica each") {
+    using Single = replication::MultiLeader<2, 1>;
+    for (const ConsistencyLevel level : {ConsistencyLevel::linearizable, ConsistencyLevel::two}) {
+        CHECK(Single::write_plan(level, {}).error() == Errc::invalid_argument);
+        CHECK(Single::read_plan(level, {}).error() == Errc::invalid_argument);
+    }
+}
