@@ -569,12 +569,11 @@ TEST_CASE("salvage applies a range tombstone to older keys only") {
     Tree store = open<Tree>(world).value();
     Content content;
     for (int n = 0; n < keys; ++n) store.put(key(n), content[key(n)] = "old").value();
-    store.flush().value();
+    SUBCASE("in the WAL") {}
+    SUBCASE("in an SSTable") { store.flush().value(); }
     store.erase_range(range(key(5), key(85))).value(); // too many keys for point tombstones
     content.erase(content.lower_bound(key(5)), content.lower_bound(key(85)));
     store.put(key(20), content[key(20)] = "written afterwards").value();
-    SUBCASE("from the WAL") {}
-    SUBCASE("from the manifest") { store.flush().value(); }
     store.close().value();
     const SalvageReport report = salvage_store<Tree>(world).value();
     CHECK(report.losses.empty());
