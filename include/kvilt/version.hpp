@@ -6,4 +6,4 @@
 /// The minor version of kvilt.
 #define KVILT_VERSION_MINOR 8
 /// The patch version of kvilt.
-#define KVILT_VERSION_PATCH 1
+#define KVILT_VERSION_PATCH 2
