@@ -1,4 +1,4 @@
-// Runs the workloads in the child process, and measures the bytes written, the disk space and the memory.
+// Runs the workloads in the child process, and measures their I/O, disk space and memory.
 #include "run.hpp"
 #include "workload.hpp"
 #include <chrono>
@@ -9,6 +9,7 @@
 #include <sstream>
 #include <stdexcept>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <thread>
 #include <unistd.h>
 
@@ -31,6 +32,18 @@ double number_in(const char* path, const std::string& name) {
 // Bytes of pages that this process made dirty in the page cache, through mappings too. A page that is written again
 // before the kernel has written it back counts once, because it reaches the device once.
 double bytes_written() { return number_in("/proc/self/io", "write_bytes:"); }
+
+double bytes_read() { return number_in("/proc/self/io", "read_bytes:"); }
+
+// Returns the number of reads that the block device under `directory` has completed, or 0 if it has no such device.
+double device_reads(const std::string& directory) {
+    struct stat found{};
+    if (::stat(directory.c_str(), &found) != 0) return 0;
+    const std::string device = std::to_string(major(found.st_dev)) + ":" + std::to_string(minor(found.st_dev));
+    double reads = 0;
+    std::ifstream("/sys/dev/block/" + device + "/stat") >> reads;
+    return reads;
+}
 
 double peak_memory_bytes() { return number_in("/proc/self/status", "VmHWM:") * 1024; }
 
@@ -72,8 +85,12 @@ void run_one(MeasuredStore& store, const Workload& workload) {
     if (workload.is(Trait::writes)) sync_files(store.directory());
     reset_peak_memory();
     const double before = bytes_written();
+    const double reads_before = device_reads(store.directory());
+    const double read_bytes_before = bytes_read();
     std::vector<Measurements> rows = workload.run(store);
     Measurements& first = rows.front();
+    first.device_reads = device_reads(store.directory()) - reads_before;
+    first.read_bytes = bytes_read() - read_bytes_before;
     if (workload.is(Trait::writes)) {
         const Stopwatch watch;
         store.engine().wait_until_idle();
@@ -114,7 +131,12 @@ void execute_run(const Candidate& candidate, const Options& options) {
     MeasuredStore store(candidate, options);
     for (const std::string& name : options.run_workloads) {
         const Workload& workload = *workload_named(name);
-        if (&name == &options.run_workloads.front() && !workload.is(Trait::opens)) store.open(workload.purpose());
+        const bool fills = &name == &options.run_workloads.front();
+        if (options.fill_in_memory && !options.memory_group.empty()) {
+            sync_files(store.directory()); // the kernel cannot evict dirty pages
+            limit_memory_group(options.memory_group, fills ? std::size_t{1} << 40 : options.memory_bytes_max);
+        }
+        if (fills && !workload.is(Trait::opens)) store.open(workload.purpose());
         try {
             run_one(store, workload);
         } catch (const std::exception& error) {

@@ -23,6 +23,8 @@ struct Measurements {
     double disk_bytes = 0;    // disk space of the directory when the store was idle
     double live_bytes = 0;    // bytes of all keys and values that exist
     double peak_memory_bytes = 0;
+    double device_reads = 0; // read requests that the device completed, including those of other processes
+    double read_bytes = 0;   // bytes that this process read from the device
 
     double rate() const { return seconds > 0 ? operations / seconds : 0; }
 
@@ -48,6 +50,8 @@ struct Measurements {
         visit("disk_bytes", self.disk_bytes);
         visit("live_bytes", self.live_bytes);
         visit("peak_memory_bytes", self.peak_memory_bytes);
+        visit("device_reads", self.device_reads);
+        visit("read_bytes", self.read_bytes);
     }
 };
 

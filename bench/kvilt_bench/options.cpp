@@ -27,6 +27,7 @@ figures are medians over the rounds.
   --compressed            use half-compressible values; engines compress with lz4, or with what they have
   --memory-bytes-max N    limit for an engine's caches and buffers; with --memory-group also for the kernel's cache
   --memory-group PATH     a control group in which the engines run, limited to that many bytes: for data beyond memory
+  --fill-in-memory        lift the limit of --memory-group while a store is filled, which can take hours otherwise
   --latency-every N       time every Nth operation alone (8): see below
   --timeout-seconds N     end a run after this time and report it as failed (3600)
   --without-limits        do not measure the limits of the machine first, which takes some seconds and 512 MiB
@@ -49,6 +50,7 @@ How to read the figures:
 - Every Nth operation (--latency-every) is timed alone, which reads the processor's counter twice and costs about 20 ns.
   The operations between are timed together, and "max" covers both. Batches, scans, multi-gets and synced puts are all
   timed one by one.
+- "reads" is the number of device reads per operation. It counts the reads of all processes, so keep the device idle.
 - "written" is the number of bytes that the process made dirty in the page cache, until its background work was
   finished, divided by the bytes of keys and values put. It comes from /proc/self/io: a mapped page that becomes dirty
   again before the kernel has written it counts once, and nothing is counted on tmpfs. Pages that were dirty before are
@@ -94,7 +96,7 @@ struct Number {
 };
 const std::map<std::string, Number> numbers{
     {"--entries", {&Options::entries, 1000, billion}},
-    {"--value-bytes", {&Options::value_bytes, 8, 100'000}},
+    {"--value-bytes", {&Options::value_bytes, 8, 1 << 20}},
     {"--operations", {&Options::operations, 1, billion}},
     {"--synced", {&Options::synced, 1, billion}},
     {"--rounds", {&Options::rounds, 1, 1000}},
@@ -117,6 +119,7 @@ const std::map<std::string, std::vector<std::string> Options::*> lists{
     {"--run-workloads", &Options::run_workloads},
 };
 const std::map<std::string, bool Options::*> flags{{"--compressed", &Options::compressed},
+                                                   {"--fill-in-memory", &Options::fill_in_memory},
                                                    {"--without-limits", &Options::without_limits},
                                                    {"--list", &Options::list},
                                                    {"--help", &Options::help}};

@@ -27,6 +27,7 @@ struct Options {
     std::string csv{};
     std::string json{};
     bool compressed = false;
+    bool fill_in_memory = false;
     bool without_limits = false;
     bool list = false;
     bool help = false;

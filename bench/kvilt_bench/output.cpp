@@ -37,6 +37,7 @@ std::string row(const Results& results, const Result& result) {
     line += cell(printed("%.0f", result.rate()), 12);
     for (const double ns : {middle.p50_ns, middle.p99_ns, middle.p999_ns, middle.max_ns})
         line += cell(duration(ns), 10);
+    line += cell(printed("%.2f", middle.device_reads / middle.operations), 8);
     line += cell(printed("%.2f", result.amplification_written()), 9);
     line += cell(printed("%.2f", result.amplification_space()), 7);
     line += cell(middle.peak_memory_bytes > 0 ? printed("%.0f MiB", middle.peak_memory_bytes / (1 << 20)) : "-", 11);
@@ -129,8 +130,8 @@ std::string table(const Results& results) {
         std::string head = workload;
         head.resize(std::max<std::size_t>(head.size() + 1, 20), ' ');
         text += "\n" + head + cell("ops/s", 12) + cell("p50", 10) + cell("p99", 10) + cell("p99.9", 10) +
-                cell("max", 10) + cell("written", 9) + cell("space", 7) + cell("memory", 11) + cell("best peer", 10) +
-                cell("RocksDB", 9) + "\n";
+                cell("max", 10) + cell("reads", 8) + cell("written", 9) + cell("space", 7) + cell("memory", 11) +
+                cell("best peer", 10) + cell("RocksDB", 9) + "\n";
         for (const Result& result : results.all())
             if (result.workload == workload && result.ran()) text += row(results, result);
     }

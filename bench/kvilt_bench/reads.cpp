@@ -9,7 +9,6 @@ namespace bench::work {
 
 namespace {
 
-constexpr std::size_t keys_at_once = 16;
 constexpr std::size_t steps_after_seek = 50;
 
 bool right(const MeasuredStore& store, Bytes value, std::uint64_t number) {
@@ -26,6 +25,29 @@ Measurements get_random(MeasuredStore& store, Session& session, std::uint64_t co
         key.set(number);
         store.expect(session.get(key.bytes(), value) && right(store, value, number), "an existing key", number);
     });
+}
+
+template <std::size_t keys_at_once>
+std::vector<Measurements> get_many_random(MeasuredStore& store) {
+    const auto session = store.engine().session();
+    Random random(keys_at_once); // so that one workload does not warm the cache for the other
+    std::array<std::uint64_t, keys_at_once> numbers{};
+    std::array<Key, keys_at_once> keys;
+    std::array<Bytes, keys_at_once> asked;
+    std::array<std::string, keys_at_once> found;
+    const std::uint64_t calls = store.options.reads() / keys_at_once + 1;
+    Measurements figures = measured(calls, 1, [&](std::uint64_t) {
+        for (std::size_t n = 0; n < keys_at_once; ++n) {
+            numbers[n] = random.below(store.keys);
+            keys[n].set(numbers[n]);
+            asked[n] = keys[n].bytes();
+        }
+        store.expect(session->get_many(asked, found) == keys_at_once, "a multi-get", numbers[0]);
+        for (std::size_t n = 0; n < keys_at_once; ++n)
+            store.expect(right(store, found[n], numbers[n]), "a multi-get", numbers[n]);
+    });
+    figures.operations = static_cast<double>(calls * keys_at_once);
+    return {figures};
 }
 
 // Totals that a full scan must return.
@@ -67,27 +89,9 @@ std::vector<Measurements> readmissing(MeasuredStore& store) {
     })};
 }
 
-std::vector<Measurements> multireadrandom(MeasuredStore& store) {
-    const auto session = store.engine().session();
-    Random random(13);
-    std::array<std::uint64_t, keys_at_once> numbers{};
-    std::array<Key, keys_at_once> keys;
-    std::array<Bytes, keys_at_once> asked;
-    std::array<std::string, keys_at_once> found;
-    const std::uint64_t calls = store.options.reads() / keys_at_once + 1;
-    Measurements figures = measured(calls, 1, [&](std::uint64_t) {
-        for (std::size_t n = 0; n < keys_at_once; ++n) {
-            numbers[n] = random.below(store.keys);
-            keys[n].set(numbers[n]);
-            asked[n] = keys[n].bytes();
-        }
-        store.expect(session->get_many(asked, found) == keys_at_once, "a multi-get", numbers[0]);
-        for (std::size_t n = 0; n < keys_at_once; ++n)
-            store.expect(right(store, found[n], numbers[n]), "a multi-get", numbers[n]);
-    });
-    figures.operations = static_cast<double>(calls * keys_at_once);
-    return {figures};
-}
+std::vector<Measurements> multireadrandom(MeasuredStore& store) { return get_many_random<16>(store); }
+
+std::vector<Measurements> multireadrandom_of_32(MeasuredStore& store) { return get_many_random<32>(store); }
 
 std::vector<Measurements> readseq(MeasuredStore& store) { return walk(store, Direction::forward); }
 

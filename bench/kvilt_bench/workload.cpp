@@ -16,6 +16,7 @@ constexpr Workload all[] = {
     {"readrandom", "gets keys at random", 1, work::readrandom, {}},
     {"readmissing", "gets missing keys, each between two existing ones", 1, work::readmissing, {}},
     {"multireadrandom", "gets keys at random, 16 per call", 1, work::multireadrandom, {}},
+    {"multireadrandom32", "gets keys at random, 32 per call", 1, work::multireadrandom_of_32, Trait::by_name},
     {"readseq", "reads all entries in order", 1, work::readseq, Trait::ordered},
     {"readreverse", "reads all entries from the last to the first", 1, work::readreverse, Trait::ordered},
     {"seekrandom", "seeks a random key and reads the 50 entries after it", 1, work::seekrandom, Trait::ordered},

@@ -105,6 +105,7 @@ std::vector<Measurements> compact(MeasuredStore&);
 std::vector<Measurements> readrandom(MeasuredStore&);
 std::vector<Measurements> readmissing(MeasuredStore&);
 std::vector<Measurements> multireadrandom(MeasuredStore&);
+std::vector<Measurements> multireadrandom_of_32(MeasuredStore&);
 std::vector<Measurements> readseq(MeasuredStore&);
 std::vector<Measurements> readreverse(MeasuredStore&);
 std::vector<Measurements> seekrandom(MeasuredStore&);
