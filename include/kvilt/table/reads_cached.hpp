@@ -55,6 +55,10 @@ public:
 
     void prefetch(const FileParts&, std::uint64_t) const noexcept {}
     void prefetch_heads(const FileParts&, std::size_t) const noexcept {}
+    static constexpr bool watches(std::uint64_t) noexcept { return false; }
+    void request_filter(const FileParts&, std::uint64_t) const noexcept {}
+    void request_entry(const FileParts&, std::uint64_t) const noexcept {}
+    void request_blocks(const FileParts&, std::size_t, std::size_t) const noexcept {}
     void read_ahead(const FileParts&, std::size_t, std::size_t) const noexcept {} // left to the kernel
 
     // Reads the entry at an address supplied by the filter.

@@ -3,9 +3,11 @@
 
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
+#include <kvilt/detail/table/page_fetcher.hpp>
 
 #include <atomic>
 #include <memory>
+#include <utility>
 #include <vector>
 
 /// @cond
@@ -54,11 +56,12 @@ public:
     Result<void> prepare(const FileParts& parts) {
         checked_blocks_ = AtomicBits(parts.index.blocks());
         checked_pages_ = AtomicBits(parts.footer.data_bytes / page_bytes + 1);
+        pages_.open(*mapping_, parts.footer.data_bytes, *clock_);
         return {};
     }
 
     Result<BlockView> block(const FileParts& parts, std::size_t block, Pin&, reads::CacheUse = {}) const {
-        if (!checked_blocks_.test(block)) KVILT_TRY(check(parts, block));
+        if (!checked_blocks_.test(block) || watches(block) || is_large(parts, block)) KVILT_TRY(load(parts, block));
         return view(parts, block);
     }
 
@@ -81,6 +84,24 @@ public:
         prefetch_lines(data_ + address, 3); // enough for most entries
     }
 
+    // Whether an access should go through PageFetcher: always if the file is cold, and otherwise for one `sample` value
+    // in 64, so that the fetcher notices when the file has left memory.
+    bool watches(std::uint64_t sample) const noexcept { return pages_.is_cold() || sample % 64 == 0; }
+
+    // These start reading what a lookup or a seek will need soon, so that several of them wait for the device together.
+    // Call them only if watches() is true.
+    KVILT_DECL void request_entry(const FileParts& parts, std::uint64_t address) const noexcept;
+    KVILT_DECL void request_blocks(const FileParts& parts, std::size_t first, std::size_t count) const noexcept;
+
+    // Starts reading the filter's page for `hash` if the file is cold. A large filter competes with the data for
+    // memory.
+    void request_filter(const FileParts& parts, std::uint64_t hash) const noexcept {
+        if (!pages_.is_cold()) return;
+        // All filter types map the high half of the hash linearly onto their 64-byte lines.
+        const std::uint64_t line = (hash >> 32) * (parts.footer.filter_bytes / filter_alignment) >> 32;
+        mapping_->advise(Mapping::Advice::will_need, parts.footer.filter_offset() + line * filter_alignment, 1);
+    }
+
     // Asks the kernel to read the blocks [first, last) ahead of a cursor. Such a request costs as much as tens of
     // cursor steps, and is useless if the blocks are already in memory. After many useless requests in a row, only one
     // in every `read_ahead_one_in` calls makes a request.
@@ -96,9 +117,11 @@ public:
     // Reads the entry at an address supplied by the filter.
     Result<void> entry(const FileParts& parts, std::uint64_t address, Record& record, Pin&) const {
         if (address >= parts.footer.data_bytes) return parts.damaged(address, "its filter points beyond the data");
-        if (!checked_pages_.test(address / page_bytes)) KVILT_TRY(check_at(parts, address));
+        if (!checked_pages_.test(address / page_bytes) || pages_.is_cold()) KVILT_TRY(load_entry(parts, address));
         if (entry::read(data_ + address, data_ + parts.footer.data_bytes, record) == nullptr)
             return parts.damaged(address, "its filter points to an invalid entry");
+        if (record.cell.value.size() >= large_bytes) [[unlikely]]
+            pages_.request(address, address + record.key.size() + record.cell.value.size());
         return {};
     }
 
@@ -109,7 +132,9 @@ public:
     }
 
 private:
-    static constexpr std::size_t page_bytes = 4096;
+    static constexpr std::size_t page_bytes = PageFetcher::page_bytes;
+    // Every read of at least this size is watched: timing one access costs far less than reading the bytes.
+    static constexpr std::size_t large_bytes = 4 * page_bytes;
     static constexpr unsigned read_ahead_one_in = 16; // must be a power of two, because useless_read_aheads_ wraps
 
     BlockView view(const FileParts& parts, std::size_t block) const noexcept {
@@ -118,6 +143,15 @@ private:
                 place.count,
                 place.skip};
     }
+
+    static bool is_large(const FileParts& parts, std::size_t block) noexcept {
+        return parts.index.end(block) - parts.index.place(block).offset >= large_bytes;
+    }
+
+    // Returns the range that reading the entry at `address` will access: its whole block if that has yet to be
+    // verified, and otherwise as many bytes as the block's average entry has.
+    KVILT_DECL std::pair<std::uint64_t, std::uint64_t> extent(const FileParts& parts, std::size_t block,
+                                                              std::uint64_t address) const noexcept;
 
     // Checks the block's bounds, because the index is also mapped and may have changed since it was verified.
     Result<Bytes> stored(const FileParts& parts, std::size_t block) const {
@@ -143,14 +177,19 @@ private:
 
     KVILT_DECL Result<void> check(const FileParts& parts, std::size_t block) const;
 
-    // Verifies the block that contains `address`. Other blocks that share its page are not verified, because they may
-    // extend into pages that would have to be read from disk.
-    KVILT_DECL Result<void> check_at(const FileParts& parts, std::uint64_t address) const;
+    // Fetches the block, and verifies it unless it has been verified before.
+    KVILT_DECL Result<void> load(const FileParts& parts, std::size_t block) const;
+
+    // Fetches the entry at `address`, and verifies its block unless it has been verified before. Other blocks that
+    // share its page are not verified, because they may extend into pages that would have to be read from disk.
+    KVILT_DECL Result<void> load_entry(const FileParts& parts, std::uint64_t address) const;
 
     std::unique_ptr<Mapping> mapping_;
     const char* data_ = nullptr;
     AtomicBits checked_blocks_;
     AtomicBits checked_pages_;
+    PageFetcher pages_;
+    const Clock* clock_ = nullptr;
     // The number of consecutive read_ahead() calls that were useless or skipped. Concurrent calls may lose an update.
     mutable std::atomic<unsigned> useless_read_aheads_{0};
 };

@@ -12,6 +12,7 @@ KVILT_DECL Result<std::uint64_t> MappedBlocks::open(const TableContext& context,
     KVILT_TRY_ASSIGN(mapping, file->map(MapMode::read));
     mapping_ = std::move(mapping);
     data_ = mapping_->data();
+    clock_ = context.environment.clock;
     mapping_->advise(Mapping::Advice::random, 0, mapping_->bytes()); // a lookup needs only one block
     return std::uint64_t{mapping_->bytes()};
 }
@@ -25,6 +26,7 @@ KVILT_DECL Result<Bytes> MappedBlocks::tail(const std::string&, std::uint64_t of
 KVILT_DECL Result<BlockView> MappedBlocks::copy(const FileParts& parts, std::size_t block,
                                                 std::vector<char>& buffer) const {
     KVILT_TRY_ASSIGN(mapped, stored(parts, block));
+    if (mapped.size() >= large_bytes) request_blocks(parts, block, 1);
     buffer.assign(mapped.begin(), mapped.end());
     return checked_view(parts, block, {buffer.data(), buffer.size()});
 }
@@ -57,9 +59,26 @@ KVILT_DECL Result<std::size_t> MappedBlocks::check_ahead(const FileParts& parts,
     return last;
 }
 
+KVILT_DECL void MappedBlocks::request_entry(const FileParts& parts, std::uint64_t address) const noexcept {
+    if (address >= parts.footer.data_bytes) return;
+    const auto [begin, end] = extent(parts, parts.index.block_at(address), address);
+    pages_.request(begin, end);
+}
+
+KVILT_DECL void MappedBlocks::request_blocks(const FileParts& parts, std::size_t first,
+                                             std::size_t count) const noexcept {
+    const std::uint64_t begin = parts.index.place(first).offset;
+    std::uint64_t end = parts.index.end(first);
+    // The caller may not need the later blocks, so add them only while the read stays about as fast as a single page.
+    const std::size_t last = std::min(first + count, parts.index.blocks());
+    for (std::size_t next = first + 1; next < last && parts.index.end(next) - begin <= large_bytes; ++next)
+        end = parts.index.end(next);
+    pages_.request(begin, end);
+}
+
 KVILT_DECL void MappedBlocks::read_ahead(const FileParts& parts, std::size_t first, std::size_t last) const noexcept {
     const unsigned in_vain = useless_read_aheads_.load(std::memory_order_relaxed);
-    if (in_vain >= 2 * read_ahead_one_in && in_vain % read_ahead_one_in != 0) {
+    if (in_vain >= 2 * read_ahead_one_in && in_vain % read_ahead_one_in != 0 && !pages_.is_cold()) {
         useless_read_aheads_.store(in_vain + 1, std::memory_order_relaxed);
         return;
     }
@@ -76,8 +95,25 @@ KVILT_DECL Result<void> MappedBlocks::check(const FileParts& parts, std::size_t 
     return {};
 }
 
-KVILT_DECL Result<void> MappedBlocks::check_at(const FileParts& parts, std::uint64_t address) const {
+KVILT_DECL std::pair<std::uint64_t, std::uint64_t> MappedBlocks::extent(const FileParts& parts, std::size_t block,
+                                                                        std::uint64_t address) const noexcept {
+    const BlockPlace place = parts.index.place(block);
+    const std::uint64_t end = parts.index.end(block);
+    if (!checked_blocks_.test(block)) return {place.offset, end};
+    return {address, std::min(end, address + (end - place.offset) / std::max<std::size_t>(place.count, 1))};
+}
+
+KVILT_DECL Result<void> MappedBlocks::load(const FileParts& parts, std::size_t block) const {
+    if (watches(block) || is_large(parts, block)) pages_.fetch(parts.index.place(block).offset, parts.index.end(block));
+    return checked_blocks_.test(block) ? Result<void>() : check(parts, block);
+}
+
+KVILT_DECL Result<void> MappedBlocks::load_entry(const FileParts& parts, std::uint64_t address) const {
     const std::size_t block = parts.index.block_at(address);
+    if (pages_.is_cold() || !checked_blocks_.test(block)) {
+        const auto [first, end] = extent(parts, block, address);
+        pages_.fetch(first, end);
+    }
     if (!checked_blocks_.test(block)) KVILT_TRY(check(parts, block));
     const std::uint64_t begin = address & ~std::uint64_t{page_bytes - 1};
     const auto unchecked = [&](std::size_t other) { return !checked_blocks_.test(other); };

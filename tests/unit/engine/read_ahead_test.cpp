@@ -3,11 +3,13 @@
 
 #include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
+#include <atomic>
 #include <chrono>
 #include <fcntl.h>
 #include <filesystem>
 #include <string>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <thread>
 #include <vector>
 
@@ -58,7 +60,51 @@ std::string key_of(int number) {
     return key.insert(0, 8 - key.size(), '0');
 }
 
+// Returns how many page faults of this thread have had to start a read from the device.
+long major_faults() {
+    rusage usage{};
+    REQUIRE(::getrusage(RUSAGE_THREAD, &usage) == 0);
+    return usage.ru_majflt;
+}
+
+// Reports every interval as slow, so that the test does not depend on the speed of the device.
+struct SlowClock final : Clock {
+    std::chrono::microseconds monotonic_time() const override { return std::chrono::microseconds(now_us += 100); }
+    WallTime wall_time() const override { return Environment::system().clock->wall_time(); }
+    void sleep_for(Duration duration) override { std::this_thread::sleep_for(duration); }
+    mutable std::atomic<std::int64_t> now_us{0};
+};
+
 } // namespace
+
+TEST_CASE("large values are not read from the device page by page") {
+    const TemporaryDirectory directory;
+    const std::string value(1_MiB, 'v');
+    {
+        Tree store = Tree::open(directory.path()).value();
+        for (int number = 0; number < 8; ++number) store.put(key_of(number), value).value();
+        store.compact().value();
+        store.close().value();
+    }
+    const TableFileOnDisk table(directory.path());
+    table.drop_from_page_cache();
+    if (table.pages_in_memory() != 0) {
+        MESSAGE("this file system keeps all its pages in memory: nothing is tested");
+        return;
+    }
+    SlowClock clock;
+    Environment environment = Environment::system();
+    environment.clock = &clock;
+    Tree store = Tree::open(directory.path(), {}, environment).value();
+    const long before = major_faults();
+    for (int number = 0; number < 2; ++number) CHECK((store.get(key_of(number)).value() == value));
+    const auto check = [&](Bytes, Bytes found) {
+        CHECK((found == value));
+        return Visit::more;
+    };
+    store.scan(from(key_of(2)), check).value();
+    CHECK(major_faults() - before <= 64); // the values have 2,048 pages
+}
 
 TEST_CASE("a lookup reads one block from the device and a scan reads ahead") {
     constexpr int keys = 40'000;

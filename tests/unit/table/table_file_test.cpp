@@ -295,6 +295,52 @@ TEST_CASE("scans ask the kernel to read ahead but rarely if all pages are in mem
     CHECK(asked(100) == 100);
 }
 
+TEST_CASE_TEMPLATE("a file in memory makes no requests and a file on disk requests each range", Filter, filter::Locator,
+                   filter::None) {
+    using Reader = table_file::TableReader<Filter, compression::None, reads::Mapped, threads::One>;
+    using namespace std::chrono_literals;
+    std::size_t value_bytes = 0;
+    SUBCASE("small values") { value_bytes = 100; }
+    SUBCASE("large values") { value_bytes = 20'000; }
+    Fixture fixture;
+    Records records;
+    for (std::size_t n = 0; n < (value_bytes == 100 ? 1000 : 20); ++n)
+        records.push_back({.key = std::to_string(1000 + n), .sequence = 1, .value = std::string(value_bytes, 'v')});
+    const auto reader = open_table<Reader>(fixture, fixture.build<Filter, compression::None>(records));
+    reader->load().value();
+    MappingAdvice& advised = fixture.files.advised;
+    // Looks up every key as get_many() does, and returns the number of requests to the kernel.
+    const auto look_up_all = [&] {
+        const std::size_t before = advised.will_need;
+        for (const OwnedRecord& record : records) {
+            REQUIRE(reader->request_entry(record.key, hash_key(record.key)));
+            typename Reader::Found found;
+            REQUIRE(reader->find(record.key, hash_key(record.key), 1, found).value());
+            REQUIRE(found.record.cell.value == record.value);
+        }
+        return advised.will_need - before;
+    };
+    CHECK(look_up_all() == 0); // also verifies every block
+    CHECK(look_up_all() == 0);
+
+    fixture.clock.step = 100us;
+    advised.in_memory = false;
+    CHECK(look_up_all() != 0);
+    CHECK(look_up_all() >= records.size());
+    const std::size_t before_filter = advised.will_need;
+    reader->request_filter(hash_key("1010"));
+    CHECK(advised.will_need == before_filter + Filter::locates);
+    const std::size_t before_seek = advised.will_need;
+    typename Reader::Cursor cursor(*reader);
+    cursor.seek_index("1010");
+    CHECK(advised.will_need == before_seek + 1);
+
+    fixture.clock.step = 0us;
+    advised.in_memory = true;
+    CHECK(look_up_all() + look_up_all() <= 64);
+    CHECK(look_up_all() == 0);
+}
+
 TEST_CASE("verify reads many blocks from the device at once") {
     using Reader = table_file::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
     Fixture fixture;

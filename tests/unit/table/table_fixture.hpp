@@ -19,6 +19,8 @@
 #include "../../from_environment.hpp"
 #include "memory_files.hpp"
 #include <algorithm>
+#include <atomic>
+#include <chrono>
 #include <random>
 #include <set>
 #include <string>
@@ -107,9 +109,23 @@ inline Records edge_case_records(std::uint64_t seed, std::size_t keys, std::size
     return records;
 }
 
+// Advances by `step` each time it is read, so that a test decides how long an access to a mapping appears to take.
+struct TickingClock final : kvilt::Clock {
+    std::chrono::microseconds monotonic_time() const override {
+        return std::chrono::microseconds(now_us.fetch_add(step.count()));
+    }
+    kvilt::WallTime wall_time() const override { return {}; }
+    void sleep_for(kvilt::Duration) override {}
+
+    std::chrono::microseconds step{0};
+    mutable std::atomic<std::int64_t> now_us{0};
+};
+
 struct Fixture {
     MemoryFiles files{};
-    TableContext context{.environment = {.files = &files}, .directory = "d", .identity = 0x1234'5678'9abc'def0ULL};
+    TickingClock clock{};
+    TableContext context{
+        .environment = {.files = &files, .clock = &clock}, .directory = "d", .identity = 0x1234'5678'9abc'def0ULL};
 
     template <class Filter, class Compression>
     TableFile build(const Records& records, std::uint64_t number = 12,

@@ -31,7 +31,11 @@ public:
         const std::size_t last = advice == Advice::dont_need ? end & ~(page_bytes - 1) : end;
         if (first >= last) return false;
         if (advice == Advice::will_need && is_resident(first, last, page_bytes)) return false;
-        ::madvise(data_ + first, last - first, flag_of(advice));
+        // Linux cuts a read request down to the device's read-ahead window, which is 128 KiB by default.
+        const std::size_t window = std::max<std::size_t>(128 << 10, page_bytes);
+        const std::size_t step = advice == Advice::will_need ? window : last - first;
+        for (std::size_t at = first; at < last; at += step)
+            ::madvise(data_ + at, std::min(step, last - at), flag_of(advice));
         return true;
     }
 

@@ -82,6 +82,19 @@ public:
             return filter_->may_contain(hash);
     }
 
+    // Like prefetch() and prefetch_entry(), but these also start reading from the device if the file is not in memory.
+    void request_filter(std::uint64_t hash) const noexcept {
+        if (!loaded_.load(std::memory_order_acquire) || !filter_) return;
+        filter_->prefetch(hash);
+        blocks_.request_filter(parts_, hash);
+    }
+    bool request_entry(Bytes key, std::uint64_t hash) const noexcept {
+        // Locators ignore bits 16 to 31 of the hash, so the sample is spread over all buckets.
+        if (!loaded_.load(std::memory_order_acquire) || !blocks_.watches(hash >> 16)) [[likely]]
+            return prefetch_entry(hash);
+        return request_from_device(key, hash);
+    }
+
     // Checks about `bytes` bytes of blocks from `block` on, before they are read, and moves `block` behind them. Skips
     // blocks that are not in memory. Returns true if there are more. After an error, reads of the damaged block fail as
     // well.
@@ -168,6 +181,20 @@ private:
         KVILT_TRY(blocks_.prepare(parts_));
         loaded_.store(true, std::memory_order_release);
         return {};
+    }
+
+    [[gnu::noinline]] bool request_from_device(Bytes key, std::uint64_t hash) const noexcept {
+        if constexpr (Filter::locates) {
+            if (filter_)
+                return filter_->find(hash, [&](std::uint64_t address) {
+                    blocks_.request_entry(parts_, address * entry_unit);
+                    return true;
+                });
+        } else {
+            if (filter_ && !filter_->may_contain(hash)) return false;
+        }
+        blocks_.request_blocks(parts_, parts_.index.find(key, parts_.footer.single_version), 1);
+        return true;
     }
 
     Result<bool> find_located(Bytes key, std::uint64_t hash, Sequence at, Found& found) const

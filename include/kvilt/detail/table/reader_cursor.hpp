@@ -31,6 +31,8 @@ public:
         number_ = no_position;
         if (!start()) return;
         number_ = block_for(key);
+        // A short scan usually ends within three blocks.
+        if (reader_->blocks_.watches(number_)) reader_->blocks_.request_blocks(reader_->parts_, number_, 3);
         reader_->blocks_.prefetch_heads(reader_->parts_, number_);
     }
     void seek_block(Bytes key) {

@@ -135,7 +135,7 @@ public:
         // Returns false when nothing is left to prefetch for find().
         bool step() noexcept {
             if (reader_ == nullptr || filter_passed_) return false;
-            filter_passed_ = reader_->prefetch_entry(lookup_key_.hash);
+            filter_passed_ = reader_->request_entry(lookup_key_.key, lookup_key_.hash);
             if (!filter_passed_) {
                 ++run_;
                 next_candidate();
@@ -157,7 +157,7 @@ public:
             for (reader_ = nullptr; run_ < version_->runs_.size(); ++run_) {
                 reader_ = version_->candidate(run_, lookup_key_);
                 if (reader_ == nullptr) continue;
-                reader_->prefetch(lookup_key_.hash);
+                reader_->request_filter(lookup_key_.hash);
                 return;
             }
         }
