@@ -48,6 +48,28 @@ S open(MemoryWorld& world, const typename S::Options& options = {}) {
     return S::open("store", options, world.environment()).value();
 }
 
+// Leaves a store with one key and a manifest that the next open can keep.
+template <class S>
+void write_and_idle(MemoryWorld& world) {
+    S store = open<S>(world);
+    store.put("old", "1").value();
+    store.close().value();
+    open<S>(world).close().value();
+}
+
+std::uint64_t changes_and_syncs(const MemoryWorld& world) {
+    std::uint64_t count = 0;
+    for (const CallKind kind :
+         {CallKind::create, CallKind::write, CallKind::sync, CallKind::rename, CallKind::sync_directory})
+        count += world.calls(kind);
+    return count;
+}
+
+std::string manifest_path(MemoryWorld& world) {
+    const std::string current = world.contents("store/CURRENT").value();
+    return "store/" + current.substr(0, current.find(' '));
+}
+
 // Writes one segment for each key, as version 0.6.0 did for each run.
 void write_one_segment_per_key(const std::string& directory, int keys) {
     const Environment environment = Environment::system();
@@ -257,6 +279,114 @@ TEST_CASE("corruption to a reopened segment is not mistaken for a torn tail or a
     CHECK(refuses(*damage("first")));
     second.put("second", "2", {.sync = true}).value();
     CHECK(refuses(*damage("second")));
+}
+
+TEST_CASE_TEMPLATE("a process that only reads neither writes nor syncs", S, Tree, Cleaned, Unlogged) {
+    MemoryWorld world;
+    write_and_idle<S>(world);
+    const std::uint64_t before = changes_and_syncs(world);
+    for (const bool closes : {true, false, true}) {
+        S store = open<S>(world);
+        CHECK(store.get("old").value() == "1");
+        if (closes) store.close().value();
+    }
+    CHECK(changes_and_syncs(world) == before);
+}
+
+TEST_CASE("a missing segment is detected after a process that only read") {
+    MemoryWorld world;
+    write_and_idle<Tree>(world);
+    world.files().remove("store/log-000001").value();
+    CHECK(Tree::open("store", {}, world.environment()).error() == Errc::corruption);
+}
+
+TEST_CASE("a manifest is replaced if it is damaged or has a torn edit") {
+    MemoryWorld world;
+    write_and_idle<Tree>(world);
+    const std::string path = manifest_path(world);
+    SUBCASE("damaged") { world.flip(path, 100, 1).value(); }
+    SUBCASE("torn") { world.flip(path, 4000, 1).value(); }
+    CHECK(open<Tree>(world).get("old").value() == "1");
+    CHECK(manifest_path(world) != path);
+}
+
+TEST_CASE("a manifest with another hard link is not appended to") {
+    const TemporaryDirectory directory;
+    const std::string path = directory / "store";
+    Tree first = Tree::open(path).value();
+    first.put("old", "1").value();
+    first.close().value();
+    Tree::open(path).value().close().value();
+    std::filesystem::create_hard_link(path + "/manifest-000003", directory / "link");
+    Tree::open(path).value().close().value();
+    CHECK_FALSE(std::filesystem::exists(path + "/manifest-000003"));
+}
+
+TEST_CASE_TEMPLATE("a durable write to an unsynced copy of a store survives a power loss", S, Tree, Cleaned) {
+    MemoryWorld original;
+    write_and_idle<S>(original);
+    MemoryWorld world;
+    world.files().create_directory("store").value();
+    const auto names = original.files().list("store").value();
+    for (const std::string& name : names) {
+        const auto file = world.files().open("store/" + name, OpenMode::create).value();
+        file->write_at(0, original.contents("store/" + name).value()).value();
+    }
+    S store = open<S>(world);
+    REQUIRE(manifest_path(world) == manifest_path(original));
+    SUBCASE("sync") { store.put("new", "2", {.sync = true}).value(); }
+    SUBCASE("close") {
+        store.put("new", "2").value();
+        store.close().value();
+    }
+    const auto crashed = world.crash(CrashChoice::nothing_unsynced());
+    S recovered = open<S>(*crashed);
+    CHECK(recovered.get("old").value() == "1");
+    CHECK(recovered.get("new").value() == "2");
+}
+
+TEST_CASE("a failed sync of a kept manifest fails the write, and resume() recovers") {
+    MemoryWorld world;
+    write_and_idle<Tree>(world);
+    Tree store = open<Tree>(world);
+    world.inject({.kind = CallKind::sync, .path = "CURRENT"});
+    CHECK_FALSE(store.put("new", "2", {.sync = true}).has_value());
+    store.resume().value();
+    store.put("new", "3", {.sync = true}).value();
+    const auto crashed = world.crash(CrashChoice::nothing_unsynced());
+    CHECK(open<Tree>(*crashed).get("new").value() == "3");
+}
+
+TEST_CASE_TEMPLATE("synced writes survive any mix of reading and writing processes, kills and power losses", S, Tree,
+                   Cleaned) {
+    const auto options = small_segments<S>();
+    auto world = std::make_unique<MemoryWorld>();
+    SeededRandom random(from_environment("KVILT_SEED", 1));
+    const auto value = [](std::uint64_t run) { return std::to_string(run) + std::string(700, ' '); };
+    std::uint64_t durable = 0; // the last run whose write was acknowledged
+    for (std::uint64_t run = 1; run <= 2 * from_environment("KVILT_SHORT_RUNS", 300); ++run) {
+        CAPTURE(run);
+        std::unique_ptr<MemoryWorld> next;
+        const auto die = [&] {
+            if (next) return;
+            next = random.next() % 2 == 0 ? world->kill() : world->crash(CrashChoice::seeded(random.next(), 30));
+        };
+        const std::uint64_t fatal_call = 1 + random.next() % 120;
+        world->on_call([&](const Call& call) {
+            if (call.number == fatal_call) die();
+        });
+        {
+            S store = open<S>(*world, options);
+            REQUIRE(std::stoull(store.get("key").value().value_or("0")) >= durable);
+            if (random.next() % 3 == 0) {
+                store.put("key", value(run), {.sync = true}).value();
+                if (!next) durable = run;
+            }
+            if (random.next() % 2 == 0) store.close().value();
+            die();
+        }
+        world = std::move(next);
+    }
 }
 
 TEST_CASE("a manifest left behind by a killed process is deleted") {
