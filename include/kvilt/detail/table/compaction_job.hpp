@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -16,6 +17,14 @@ namespace kvilt::table {
 
 // Merges input files that overlap one another. A file that overlaps none only changes its level and is not rewritten.
 // Readers and flushes continue meanwhile. The directory must outlive the job. One call at a time.
+//
+// A job that merges into an existing run is incremental: it works through that run in *pieces* of about two files, and
+// the caller may replace each piece by its outputs at once, instead of keeping both until the end.
+//   1. An output file ends where a piece ends, so installed outputs never overlap the run's remaining files.
+//   2. Inputs from newer runs stay until the final edit. They shadow every record that the outputs took from them, and
+//      still hold the tombstones that the outputs dropped. So reads see the same data after every piece, and a job may
+//      be abandoned, or the process may crash, at any point.
+//   3. Meanwhile a record may be in two runs. Merges order records by sequence, and Retention drops the second copy.
 template <class TableDirectory>
 class CompactionJob {
 public:
@@ -33,21 +42,39 @@ public:
     }
 
     // Reads and writes about `bytes_budget` bytes; a sync at the end of each file comes on top. Returns true when the
-    // outputs are complete and durable. After an error the job can only be destroyed, which removes the outputs.
+    // outputs are complete and durable. After an error the job can only be destroyed, which removes the outputs
+    // that were not taken.
     [[gnu::noinline]] Result<bool> step(std::size_t bytes_budget) {
         if (failed_)
             return failure(Errc::closed, "compact SSTables", "this compaction job has already failed: plan a new one");
         if (done_) return true;
+        at_piece_end_ = false;
         auto result = work(bytes_budget);
         failed_ = !result;
         return result;
     }
 
-    // Call it when the job is done.
+    // If the last step ended a piece, returns an edit that replaces the pieces finished so far by their outputs, which
+    // are durable. Otherwise the edit is empty. The caller must apply the edit or destroy the job.
+    [[gnu::noinline]] Result<TableEdit> take_finished() {
+        TableEdit finished;
+        if (!std::exchange(at_piece_end_, false)) return finished;
+        KVILT_TRY(directory_->sync());
+        finished.removed.swap(replaced_);
+        for (const std::uint64_t number : finished.removed) std::erase(edit_.removed, number);
+        writer_.release_to(finished);
+        bytes_taken_ += finished.bytes_written();
+        return finished;
+    }
+
+    // Call these when the job is done. The edit omits everything that take_finished() has returned.
     TableEdit edit() const { return edit_; }
+    std::uint64_t bytes_written() const noexcept { return bytes_taken_ + edit_.bytes_written(); }
     std::uint64_t run() const noexcept { return run_; } // of the outputs
 
 private:
+    using Merge = kvilt::detail::Merge<RunCursor<Reader>>;
+
     // Input files that overlap one another, in the order of their keys; most often only one.
     struct OverlapSet {
         std::size_t begin;
@@ -55,6 +82,13 @@ private:
         Bytes key_last; // the last key of all
         bool small;     // a single file, which would fit into a larger one
         bool merge;
+    };
+
+    // Consecutive inputs from the output run.
+    struct Piece {
+        std::vector<std::uint64_t> files{};
+        std::uint64_t bytes = 0;
+        std::string key_last{};
     };
 
     // Sorts the inputs by key, finds which of them overlap, and decides which files to merge and which to move.
@@ -83,7 +117,7 @@ private:
             const bool joins =
                 at != 0 && overlap_sets[at - 1].merge &&
                 !target_file_between(version, overlap_sets[at - 1].key_last, inputs[overlap_set.begin].first);
-            if (overlap_set.merge && !joins) group_begins_.push_back(merged_.size());
+            if (overlap_set.merge && !joins) groups_.emplace_back();
             for (std::size_t input = overlap_set.begin; input < overlap_set.end; ++input)
                 overlap_set.merge ? merge(inputs[input]) : move(inputs[input]);
         }
@@ -121,8 +155,10 @@ private:
         return file.tombstones != 0 || !reader.single_version() || file.bytes < file_bytes_max_ / 2;
     }
 
+    bool in_output_run(const OpenFile<Reader>& file) const noexcept { return file.level == level_ && file.run == run_; }
+
     void move(const OpenFile<Reader>& file) {
-        if (file.level == level_ && file.run == run_) return;
+        if (in_output_run(file)) return;
         edit_.removed.push_back(file.reader->file().number);
         edit_.added.push_back(file.reader->file());
         edit_.added.back().level = level_;
@@ -130,8 +166,15 @@ private:
     }
     void merge(const OpenFile<Reader>& file) {
         edit_.removed.push_back(file.reader->file().number);
-        merged_.push_back(file);
+        groups_.back().push_back(file);
+        if (!in_output_run(file)) return;
+        if (pieces_.empty() || is_full(pieces_.back())) pieces_.emplace_back();
+        pieces_.back().files.push_back(file.reader->file().number);
+        pieces_.back().bytes += file.reader->file().bytes;
+        pieces_.back().key_last = file.last;
     }
+    // The last output of a piece is usually a short file, so smaller pieces would raise the number of files.
+    bool is_full(const Piece& piece) const noexcept { return piece.bytes >= file_bytes_max_ + file_bytes_max_ / 2; }
 
     Result<bool> work(std::size_t bytes_budget) {
         constexpr std::size_t record_bytes = 16; // estimated size of a record without key, stamp and value
@@ -143,6 +186,10 @@ private:
                 continue;
             }
             const Record record = merge_.record();
+            if (next_piece_ + 1 < pieces_.size() && record.key > Bytes(pieces_[next_piece_].key_last)) [[unlikely]] {
+                KVILT_TRY(end_piece(std::string(record.key)));
+                return false;
+            }
             spent += record_bytes + record.key.size() + record.cell.stamp.size() + record.cell.value.size();
             KVILT_TRY(writer_.add(record));
             merge_.next();
@@ -151,24 +198,41 @@ private:
     }
 
     bool open_group() {
-        if (next_group_ == group_begins_.size()) return false;
-        const std::size_t begin = group_begins_[next_group_++];
-        const std::size_t end = next_group_ == group_begins_.size() ? merged_.size() : group_begins_[next_group_];
-        const std::span<OpenFile<Reader>> files(merged_.data() + begin, end - begin);
-        sort_files<Reader>(files, OpenFile<Reader>::by_run);
+        if (next_group_ == groups_.size()) return false;
+        merge_ = Merge({});
+        merging_ = std::move(groups_[next_group_++]);
+        sort_files<Reader>(merging_, OpenFile<Reader>::by_run);
+        open_merge();
+        merge_.seek_first();
+        return true;
+    }
+
+    // Closes the files of the piece, so that they can be deleted, and continues the merge at `next_key` without them.
+    [[gnu::noinline]] Result<void> end_piece(const std::string& next_key) {
+        KVILT_TRY(writer_.finish_file());
+        const Piece& piece = pieces_[next_piece_++];
+        for (const std::uint64_t number : piece.files) replaced_.push_back(number);
+        merge_ = Merge({});
+        std::erase_if(merging_, [&](const OpenFile<Reader>& file) { return file.last < Bytes(next_key); });
+        open_merge();
+        merge_.seek(next_key);
+        at_piece_end_ = true;
+        return {};
+    }
+
+    void open_merge() {
+        const std::span<const OpenFile<Reader>> files(merging_);
         std::vector<RunCursor<Reader>> sources;
         for (std::size_t run = 0, next = 0; run < files.size(); run = next) {
             while (next < files.size() && files[next].same_run(files[run])) ++next;
             sources.emplace_back(files.subspan(run, next - run),
                                  reads::CacheUse::bypass); // keeps others' blocks cached
         }
-        merge_ = kvilt::detail::Merge<RunCursor<Reader>>(std::move(sources));
-        merge_.seek_first();
-        return true;
+        merge_ = Merge(std::move(sources));
     }
 
     Result<bool> complete() {
-        if (!merged_.empty()) KVILT_TRY(directory_->sync());
+        if (!groups_.empty()) KVILT_TRY(directory_->sync());
         writer_.release_to(edit_);
         done_ = true;
         return true;
@@ -180,10 +244,16 @@ private:
     std::uint64_t file_bytes_max_;
     RunWriter<TableDirectory> writer_;
     TableEdit edit_{};
-    std::vector<OpenFile<Reader>> merged_{};  // inputs to merge, by group; also keeps them open if the version is freed
-    std::vector<std::size_t> group_begins_{}; // in merged_; the key ranges of the groups ascend
+    // The inputs to merge, in groups with ascending key ranges. Also keeps them open if the version is freed.
+    std::vector<std::vector<OpenFile<Reader>>> groups_{};
     std::size_t next_group_ = 0;
-    kvilt::detail::Merge<RunCursor<Reader>> merge_{{}};
+    std::vector<OpenFile<Reader>> merging_{}; // the current group, which merge_ reads
+    Merge merge_{{}};
+    std::vector<Piece> pieces_{}; // in key order; the last one ends with the job
+    std::size_t next_piece_ = 0;
+    std::vector<std::uint64_t> replaced_{}; // the files of the pieces that are finished but not taken
+    std::uint64_t bytes_taken_ = 0;
+    bool at_piece_end_ = false;
     bool done_ = false;
     bool failed_ = false;
 };

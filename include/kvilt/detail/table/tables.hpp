@@ -18,6 +18,38 @@
 
 namespace kvilt::table {
 
+// Estimates how much space overwritten records take.
+//
+// File sizes cannot tell overwrites from new keys, and merging new keys frees nothing. So this function takes keys at
+// even byte distances from all runs but the oldest, and looks each one up in the runs below its own. It assumes that a
+// record is as large as the version that it replaces. A sample that cannot be read counts as a new key; the error is
+// left for the read or compaction that needs the block. Requires at least one run.
+// docs/decisions/0068-space-amplification-goal.md
+template <class Reader>
+std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
+    constexpr std::uint64_t samples = 128; // a standard error of at most 4.5 % of the sampled runs
+    std::uint64_t upper_bytes = 0;
+    for (std::size_t at = 0; at < version.bounds(version.runs() - 1).begin; ++at)
+        upper_bytes += version.files()[at].bytes;
+    const std::uint64_t stride = upper_bytes / samples + 1;
+    std::uint64_t garbage_bytes = 0;
+    std::uint64_t offset = stride / 2;
+    for (std::size_t run = 0; run + 1 < version.runs(); ++run)
+        for (const OpenFile<Reader>& file : version.files_of(run)) {
+            const Reader& reader = *file.reader;
+            for (; offset < reader.file().bytes; offset += stride) {
+                typename Reader::Cursor cursor(reader, reads::CacheUse::bypass);
+                cursor.seek(reader.key_near(offset));
+                if (!cursor.valid()) continue;
+                typename Reader::Found older;
+                if (const auto hit = version.find_below(run, cursor.record().key, older); hit && *hit)
+                    garbage_bytes += stride;
+            }
+            offset -= reader.file().bytes;
+        }
+    return garbage_bytes;
+}
+
 // Does what table/concept.hpp describes. Must outlive its jobs and cursors; versions and their files may outlive it.
 template <CompactionPolicy Compaction, class Filter, class Compression, class Reads, ThreadsTag Threads,
           class Retention>
@@ -67,6 +99,7 @@ public:
         Files removed_files;
         Files unchecked;
         std::vector<std::uint64_t> newly_listed; // files that the edit adds to the manifest for the first time
+        std::uint64_t flushed_bytes = 0;         // the size of the newly listed files in level 0
     };
     [[gnu::noinline]] Prepared prepare(const TableEdit& edit) {
         Prepared prepared{.version = nullptr, .removed_files = {}, .unchecked = unchecked_, .newly_listed = {}};
@@ -75,6 +108,7 @@ public:
         for (const TableFile& file : edit.added) {
             if (move_file(file.number, directory_.pending, files)) {
                 prepared.newly_listed.push_back(file.number);
+                if (file.level == 0) prepared.flushed_bytes += file.bytes;
                 if (checks_ahead) prepared.unchecked.push_back(files.back());
             } else { // only its place changes
                 move_file(file.number, prepared.removed_files, files);
@@ -94,6 +128,7 @@ public:
         current_ = prepared.version.release();
         unchecked_.swap(prepared.unchecked);
         next_unchecked_block_ = 0;
+        garbage_bytes_max_ += prepared.flushed_bytes;
         assert(check_runs());
         return current_;
     }
@@ -132,7 +167,8 @@ public:
                                                 const RangeTombstonesPtr& erased = nullptr) {
         const CompactionPicker picker = version.picker(shape_);
         if (everything && fully_compacted(version, snapshots, erased)) return nullptr;
-        auto plan = everything ? picker.pick_everything() : picker.pick();
+        auto plan = everything ? picker.pick_everything() : pick_for_space(version, picker);
+        if (!plan) plan = picker.pick();
         if constexpr (Retention::expires) {
             if (!plan) plan = picker.pick_expired(snapshots.expired_until);
         }
@@ -282,6 +318,15 @@ private:
         return {};
     }
 
+    // Comes before the run limits, because a merge of the upper levels would only write their data once more. Samples
+    // the files only if enough was flushed since the last estimate to exceed the goal.
+    std::optional<CompactionPlan> pick_for_space(const Version& version, const CompactionPicker& picker) {
+        if (!picker.exceeds_space_goal(garbage_bytes_max_)) return std::nullopt;
+        garbage_bytes_max_ = estimate_garbage_bytes(version);
+        if (!picker.exceeds_space_goal(garbage_bytes_max_)) return std::nullopt;
+        return picker.pick_into_oldest_run();
+    }
+
     bool fully_compacted(const Version& version, const Snapshots& snapshots, const RangeTombstonesPtr& erased) const {
         if (version.runs() == 0) return true;
         if (version.runs() > 1) return false;
@@ -305,6 +350,8 @@ private:
     Files unchecked_;                      // written by this object, and not checked completely
     std::size_t next_unchecked_block_ = 0; // of the last one of them
     FullCompaction last_full_compaction_{};
+    // The last estimate of overwritten bytes, plus the bytes flushed since. Unbounded until the first estimate.
+    std::uint64_t garbage_bytes_max_ = std::uint64_t{1} << 62;
 };
 
 } // namespace kvilt::table

@@ -123,6 +123,12 @@ public:
         return find_from(0, {key, at}, found);
     }
 
+    // Like find() for the newest version, but searches only the runs that are older than `run`.
+    template <class Found>
+    Result<bool> find_below(std::size_t run, Bytes key, Found& found) const {
+        return find_from(run + 1, {key, sequence_max}, found);
+    }
+
     // find() in steps, for several look-ups at once: each step reads what the step before has prefetched. The key and
     // the version must outlive it.
     class Search {
