@@ -200,6 +200,9 @@ struct LogCursor {
 ///   `LogRecord* next(LogCursor&) const` returns the records one at a time, followed by null. Neither verifies
 ///   checksums. Both stop at a corrupt length field, so they never read past the end of the segment.
 /// - `void limit_segment_bytes(std::size_t)` caps the size of future segments, except those created for a larger body.
+/// - `void resume_segment(SegmentNumber) noexcept` makes an existing segment active again, or none if the number is 0.
+///   `void pool_segments(std::size_t segment_bytes, std::size_t spare_bytes_max)` names the usual segment size and
+///   limits the memory of all freed segments. Only a log that is combined with an evicting memtable needs these two.
 /// - `void free(SegmentNumber)` lets the log reuse or delete a segment. The manifest edit that frees the segment must
 ///   be durable, and its records must no longer be visible to any reader.
 /// - `void limit_spare_bytes(std::size_t)` caps the total size of the freed segments that are kept for reuse.

@@ -123,6 +123,24 @@ public:
         return {};
     }
 
+    /// Makes an existing segment the active one again, or leaves none active if `number` is 0. A cache uses this to
+    /// append to two segments in turn, so the order of its segments is not the commit order.
+    void resume_segment(SegmentNumber number) noexcept {
+        if (number != active()) active_ = find(number);
+    }
+
+    /// Recycles all segments of exactly `segment_bytes`, and releases spare segments until at most `spare_bytes_max`
+    /// remain. If that limit allows, segments of 256 KiB to 1 MiB are cut from huge pages. A cache uses this to get
+    /// small segments without paying for them in TLB misses. `segment_bytes` must be the same in every call.
+    void pool_segments(std::size_t segment_bytes, std::size_t spare_bytes_max) {
+        const std::lock_guard lock(mutex_);
+        pool_.reserve(block_bytes_max / piece_bytes_min);
+        pooled_bytes_ = segment_bytes;
+        pool_bytes_max_ = spare_bytes_max;
+        while (!pool_.empty() && spare_bytes() > spare_bytes_max) pool_.pop_back();
+        if (spare_.bytes() > spare_bytes_max) spare_ = {};
+    }
+
     /// Caps the size of future segments at `cap` bytes.
     void limit_segment_bytes(std::size_t cap) noexcept {
         const std::lock_guard lock(mutex_);
@@ -196,7 +214,10 @@ public:
         const std::unique_ptr<Segment> gone = segments_.take(number);
         if (gone == nullptr) return;
         if (gone.get() == active_) active_ = nullptr;
-        if (sizes_.reusable(gone->pages.bytes())) spare_ = std::move(gone->pages);
+        if (gone->pages.bytes() == pooled_bytes_ && pool_.size() < pool_.capacity())
+            pool_.push_back(std::move(gone->pages));
+        else if (sizes_.reusable(gone->pages.bytes()))
+            spare_ = std::move(gone->pages);
     }
 
     /// Releases the spare segment if it is larger than `bytes`.
@@ -205,10 +226,10 @@ public:
         if (spare_.bytes() > bytes) spare_ = {};
     }
 
-    /// Returns the total size of all segments in bytes, including the spare.
+    /// Returns the total size of all segments in bytes, including the spares.
     std::size_t memory_bytes() const noexcept {
         const std::lock_guard lock(mutex_);
-        std::size_t bytes = spare_.bytes();
+        std::size_t bytes = spare_bytes();
         for (const auto& segment : segments_) bytes += segment->pages.bytes();
         return bytes;
     }
@@ -227,15 +248,34 @@ private:
         Bytes span() const noexcept { return {pages.data(), pages.bytes()}; }
     };
 
+    static constexpr std::size_t piece_bytes_min = 256_KiB;
+    static constexpr std::size_t block_bytes_max = 4_MiB; // contains a huge page even if it is not aligned
+
     Log(const LogContext& context, const Options& options)
         : sizes_(options.segment_bytes_min, options.segment_bytes_max, context.segment_bytes_cap) {}
 
     kvilt::detail::ZeroedPages pages(std::size_t body_bytes) {
         const std::lock_guard lock(mutex_);
+        if (sizes_.capacity(body_bytes) == pooled_bytes_) return pooled_pages();
         if (spare_.bytes() >= body_bytes && sizes_.reusable(spare_.bytes()))
             return std::exchange(spare_, kvilt::detail::ZeroedPages{});
         return kvilt::detail::ZeroedPages(sizes_.capacity(body_bytes));
     }
+
+    kvilt::detail::ZeroedPages pooled_pages() {
+        if (pool_.empty()) {
+            spare_ = {};
+            const bool is_piece = pooled_bytes_ >= piece_bytes_min && 1_MiB % pooled_bytes_ == 0;
+            if (!is_piece || pool_bytes_max_ < 2_MiB) return kvilt::detail::ZeroedPages(pooled_bytes_);
+            kvilt::detail::ZeroedPages block(std::min(pool_bytes_max_ / 2_MiB * 2_MiB, block_bytes_max));
+            while (block.bytes() != 0) pool_.push_back(block.take_back(pooled_bytes_));
+        }
+        kvilt::detail::ZeroedPages last = std::move(pool_.back());
+        pool_.pop_back();
+        return last;
+    }
+
+    std::size_t spare_bytes() const noexcept { return spare_.bytes() + pool_.size() * pooled_bytes_; }
 
     void grow() noexcept {
         sizes_.grow(active_ == nullptr ? 0 : active_->end.load(), active_ == nullptr ? 0 : active_->pages.bytes());
@@ -246,10 +286,13 @@ private:
         return segments_.find(number);
     }
 
-    mutable typename Threads::Mutex mutex_; // guards segments_, spare_ and sizes_; only the writer changes them
+    mutable typename Threads::Mutex mutex_; // guards segments_, sizes_ and the spares; only the writer changes them
     detail::SegmentTable<std::unique_ptr<Segment>> segments_;
     detail::SegmentSizes sizes_;
     kvilt::detail::ZeroedPages spare_;
+    std::vector<kvilt::detail::ZeroedPages> pool_; // see pool_segments(); empty except in a cache
+    std::size_t pooled_bytes_ = 0;                 // the size of each segment in pool_
+    std::size_t pool_bytes_max_ = 0;
     Segment* active_ = nullptr; // accessed only by the writer
     bool ended_ = false;        // end_segment() has already reported the last segment's usage to sizes_
     SegmentNumber next_ = 1;

@@ -1,7 +1,8 @@
-// The memtable for caches: a hash table with CLOCK eviction.
+// The memtable for caches: a hash table with S3-FIFO eviction.
 // See docs/policies/memtable.md.
 #pragma once
 
+#include <kvilt/detail/memtable/ghost_keys.hpp>
 #include <kvilt/detail/memtable/hash_index.hpp>
 #include <kvilt/memtable/options.hpp>
 
@@ -9,10 +10,10 @@ namespace kvilt::memtable {
 
 /// A hash memtable that evicts entries to keep the store within Options::bytes_max.
 ///
-/// Eviction uses the CLOCK algorithm, with the log cleaner acting as the clock hand. Reading a key sets its reference
-/// bit. When the cleaner reclaims a segment, it copies the referenced records forward, clears their bits and drops the
-/// other records. Overwriting a key preserves its bit. Because a cache drops records, it cannot be combined with a
-/// durable log or with SSTables.
+/// Eviction uses S3-FIFO (Yang et al., SOSP 2023). A new entry starts in a small queue, which takes a tenth of a busy
+/// cache. It moves to the main queue if it is read or overwritten there, or if its key was evicted recently. A scan
+/// therefore does not displace the entries that are in use. A read takes no lock and only raises a two-bit counter.
+/// Because a cache drops records, it cannot be combined with a durable log or with SSTables.
 ///
 /// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
 template <ThreadsTag Tag = threads::One>
@@ -38,19 +39,43 @@ struct Cache {
     /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
     static Result<void> validate(const Options& options) { return validate_options(options); }
 
-    /// A hash table with one reference bit per key. The index only tracks use; the cleaner does the evicting.
+    /// A hash table with a use count per key, and the fingerprints of recently evicted keys. The index only tracks use;
+    /// the engine does the evicting. Only the writer may call promote(), second_chance() and bytes_needed().
     class Index : public detail::HashIndex<Threads, true> {
+        using Base = detail::HashIndex<Threads, true>;
+
     public:
         /// Creates an empty index that retires its memory through `epochs`.
-        Index(const Options&, Epochs<Threads>& epochs) : detail::HashIndex<Threads, true>(epochs) {}
+        Index(const Options& options, Epochs<Threads>& epochs)
+            : Base(epochs, detail::process_seed(), options.bytes_max) {}
 
-        /// Clears the reference bit of `head` and returns whether it was set. The writer calls this before it reclaims
-        /// the record's segment, and keeps the record only if the result is true. Returns false if `head` is no longer
-        /// the newest record of its key.
-        bool second_chance(LogRecord* head) { return this->test_and_clear_mark(head); }
+        /// Decides whether `head`, the newest record of its key, moves from the small queue to the main queue. Returns
+        /// true and resets the use count if the key was used, or was refused recently. Otherwise remembers the refusal.
+        /// May throw `std::bad_alloc`.
+        bool promote(LogRecord* head) {
+            if (this->take_uses(head, detail::HashWord::uses_max)) return true;
+            ghosts_.resize(this->count());
+            return ghosts_.remove_or_add(this->hash_of(head->key()));
+        }
+
+        /// Decides whether `head` stays in the main queue. Returns true and decrements the use count if it is not 0.
+        /// Returns false if `head` is no longer the newest record of its key.
+        bool second_chance(LogRecord* head) { return this->take_uses(head, 1); }
+
+        /// Returns the memory used by the index in bytes, excluding the records.
+        std::size_t bytes_used() const noexcept { return Base::bytes_used() + ghosts_.bytes(); }
+
+        /// Returns the value that bytes_used() can reach through the next put() and promote(). `batch_bytes` is the
+        /// caller's allowance for the further keys of a batch.
+        std::size_t bytes_needed(std::size_t batch_bytes) const noexcept {
+            return Base::bytes_used() + this->growth_bytes_max(batch_bytes) +
+                   std::max(ghosts_.bytes(), ghosts_.bytes_for(this->count() + 1));
+        }
 
     private:
-        using detail::HashIndex<Threads, true>::test_and_clear_mark;
+        using Base::take_uses;
+
+        detail::GhostKeys<Threads> ghosts_{};
     };
 };
 

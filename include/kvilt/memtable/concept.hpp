@@ -48,9 +48,12 @@ namespace kvilt {
 ///
 /// **Eviction**
 ///
-/// The index of a policy that provides `Capability::evicting` has `bool second_chance(LogRecord* head)`. The cleaner
-/// calls it before reclaiming the segment that holds `head`, and evicts the record if it returns false. In such an
-/// index, `find()` marks a record as recently used, while `peek(key)` looks it up without marking it.
+/// The engine keeps the records of a policy that provides `Capability::evicting` in a small and a main FIFO queue. When
+/// a record reaches the end of the small queue, it calls `bool promote(LogRecord* head)` on the index, and at the end
+/// of the main queue `bool second_chance(LogRecord* head)`. It evicts the record if the result is false, and appends it
+/// to the main queue otherwise. `std::size_t bytes_needed(std::size_t batch_bytes) const` returns the most that
+/// `bytes_used()` can be after one put and `batch_bytes` of further keys. In such an index, `find()` counts as a use of
+/// the key, while `peek(key)` does not.
 ///
 /// An index may also support interleaved lookups; see SteppedLookupIndex. To test a policy, use the checks in
 /// `<kvilt/testing/laws/memtable.hpp>`, which compare it with `std::map` over random operations. memtable::Reference is

@@ -43,7 +43,7 @@ struct Hash {
         Index(const Options&, Epochs<Threads>& epochs) : detail::HashIndex<Threads, false>(epochs) {}
 
     private:
-        using detail::HashIndex<Threads, false>::test_and_clear_mark;
+        using detail::HashIndex<Threads, false>::take_uses;
     };
 };
 

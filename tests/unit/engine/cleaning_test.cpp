@@ -7,6 +7,10 @@
 
 #include "../../from_environment.hpp"
 #include "../../stores.hpp"
+#include <atomic>
+#include <map>
+#include <random>
+#include <thread>
 
 using namespace kvilt;
 
@@ -190,6 +194,113 @@ TEST_CASE("a cache stays within its budget and keeps recently used entries") {
     const auto refused = cache.put("large", std::string(2_MiB, 'x'));
     REQUIRE(!refused);
     CHECK(refused.error() == Errc::full);
+}
+
+TEST_CASE("a full cache spends most of its budget on entries") {
+    Store<memtable::Cache<>> cache{{.memtable = {.bytes_max = 1_MiB}}};
+    for (int i = 0; i < 20'000; ++i) cache.put(name(i), std::string(400, 'v')).value();
+    CHECK(cache.stats().memtable_keys * LogRecord::bytes_for(0, 8, 400) > 1_MiB / 100 * 84);
+}
+
+TEST_CASE("a cache whose segments are cut from huge pages stays within its budget") {
+    Store<memtable::Cache<>> cache{{.memtable = {.bytes_max = 32_MiB}}};
+    const auto value_of = [](int i) { return std::string(i % 100 == 0 ? 300'000 : 20'000, static_cast<char>(i)); };
+    for (int i = 0; i < 4000; ++i) {
+        cache.put(name(i), value_of(i)).value();
+        if (i % 20 == 0) REQUIRE(cache.get(name(i)).value() == value_of(i));
+        REQUIRE(cache.stats().memory_bytes() <= 32_MiB);
+    }
+    for (const int i : {20, 100, 3999}) CHECK(cache.get(name(i)).value() == value_of(i));
+    CHECK(cache.stats().live_bytes > 27_MiB);
+}
+
+TEST_CASE("a scan does not displace the entries of a cache that were used or came back") {
+    Store<memtable::Cache<>> cache{{.memtable = {.bytes_max = 256_KiB}}};
+    const auto fill = [&](int from, int count) {
+        for (int i = from; i < from + count; ++i) cache.put(name(i), std::string(100, 'v')).value();
+    };
+    const auto present = [&](int from, int count) {
+        int found = 0;
+        for (int i = from; i < from + count; ++i) found += cache.get(name(i)).value().has_value();
+        return found;
+    };
+    fill(0, 900);
+    CHECK(present(0, 900) == 900);
+    fill(1000, 1000);
+    CHECK(present(1000, 100) < 5); // fingerprints can collide
+    fill(1000, 100);
+    fill(10'000, 10'000);
+    CHECK(present(0, 900) == 900);
+    CHECK(present(1000, 100) > 50);
+}
+
+TEST_CASE("a cache that is mostly garbage evicts nothing") {
+    Store<memtable::Cache<>> cache{{.memtable = {.bytes_max = 256_KiB}}};
+    for (int i = 0; i < 300; ++i) cache.put(name(i), std::string(100, 'v')).value();
+    churn(cache, 3000);
+    cache.compact().value();
+    CHECK(cache.stats().memtable_keys == 301);
+}
+
+TEST_CASE("a cache stays within its budget and returns no stale value under every kind of write") {
+    for (const std::size_t budget : {64_KiB, 300_KiB, 2_MiB}) {
+        Store<memtable::Cache<>> cache{{.memtable = {.bytes_max = budget}}};
+        std::map<std::string, std::string> model;
+        std::mt19937 random(1);
+        const auto some_key = [&] { return name(static_cast<int>(random() % (1 + random() % (budget / 40)))); };
+        for (std::size_t n = 0; n < fewer_if_sanitized(20'000); ++n) {
+            const std::string key = some_key();
+            const std::size_t size_max = random() % 300 == 0 ? budget / 4 : n / 2500 % 2 == 0 ? 8 : 1500;
+            const std::string value(random() % size_max, static_cast<char>('a' + n % 26));
+            const auto found = cache.get(key).value();
+            if (found) REQUIRE(*found == model.at(key));
+            if (n % 10 == 0) {
+                cache.erase(key).value();
+                model.erase(key);
+            } else if (n % 500 == 1) {
+                Batch batch;
+                for (std::size_t i = random() % (budget / 400); i > 0; --i) {
+                    const std::string other = some_key();
+                    batch.put(other, model[other] = "b");
+                }
+                cache.apply(batch).value();
+            } else {
+                cache.put(key, model[key] = value).value();
+                REQUIRE(cache.get(key).value() == value);
+            }
+            if (n % 7001 == 0) cache.compact().value();
+            REQUIRE(cache.stats().memory_bytes() <= budget);
+        }
+    }
+}
+
+TEST_CASE("a cache evicts while other threads read, and a stalled reader does not empty it") {
+    Store<memtable::Cache<threads::Many>> cache{{.memtable = {.bytes_max = 512_KiB}}};
+    const auto value_of = [](int i) { return name(i) + std::string(200, 'v'); };
+    for (int i = 0; i < 100; ++i) cache.put(name(i), value_of(i)).value();
+    std::atomic<bool> done = false, intact = true;
+    std::thread reader([&] {
+        for (int i = 0; !done; i = (i + 7) % 3000) {
+            if (const auto found = cache.get(name(i)).value(); found && *found != value_of(i)) intact = false;
+            std::this_thread::yield();
+        }
+    });
+    for (int i = 0; i < 10'000; ++i) cache.put(name(i % 3000), value_of(i % 3000)).value();
+    done = true;
+    reader.join();
+    CHECK(intact);
+
+    const auto write_meanwhile = [&](Bytes value) {
+        std::thread([&] {
+            for (int i = 3000; i < 6000; ++i) cache.put(name(i), value_of(i)).value();
+        }).join();
+        CHECK(value == "stalled");
+    };
+    cache.put("reader", "stalled").value();
+    CHECK(cache.view("reader", write_meanwhile).value());
+    CHECK(cache.stats().memtable_keys > 1000);
+    for (int i = 0; i < 100; ++i) cache.put(name(i), value_of(i)).value();
+    CHECK(cache.stats().memory_bytes() <= 512_KiB);
 }
 
 TEST_CASE("an erased key leaves the index immediately unless a snapshot sees it and never reappears") {

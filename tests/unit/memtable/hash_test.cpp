@@ -175,6 +175,25 @@ TEST_CASE("a cache gives a second chance to entries that were read since the las
     CHECK(index.second_chance(newer));
 }
 
+TEST_CASE("a cache counts up to three uses and promotes entries that were used or recently refused") {
+    Epochs<threads::One> epochs;
+    memtable::Cache<>::Index index({}, epochs);
+    laws::RecordArena arena;
+    LogRecord* const record = arena.record("key");
+    index.put(record);
+    for (int i = 0; i < 5; ++i) index.find("key");
+    for (int i = 0; i < 3; ++i) CHECK(index.second_chance(record));
+    CHECK_FALSE(index.second_chance(record));
+
+    for (int i = 0; i < 2; ++i) index.find("key");
+    CHECK(index.promote(record));
+    CHECK_FALSE(index.promote(record)); // the promotion has reset the count
+    index.erase(record);
+    index.put(record);
+    CHECK(index.promote(record));
+    CHECK_FALSE(index.promote(record));
+}
+
 TEST_CASE("a memtable too small for a log segment is rejected with a suggested fix") {
     const auto refused = memtable::Hash<>::validate({.bytes_max = 1000});
     REQUIRE_FALSE(refused);

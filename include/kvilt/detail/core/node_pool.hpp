@@ -20,9 +20,13 @@ namespace kvilt::detail {
 template <ThreadsTag Threads, std::size_t Classes>
 class NodePool {
 public:
-    // `class_bytes` lists the node sizes, which must be multiples of 8.
-    NodePool(Epochs<Threads>& epochs, const std::array<std::size_t, Classes>& class_bytes)
-        : epochs_(epochs), birth_epoch_(epochs.now()), class_bytes_(class_bytes) {}
+    static constexpr std::size_t huge_page_bytes = 2_MiB;
+
+    // `class_bytes` lists the node sizes, which must be multiples of 8. The pool grows by at most `chunk_bytes_max` at
+    // a time, unless a node is larger.
+    NodePool(Epochs<Threads>& epochs, const std::array<std::size_t, Classes>& class_bytes,
+             std::size_t chunk_bytes_max = huge_page_bytes)
+        : epochs_(epochs), birth_epoch_(epochs.now()), class_bytes_(class_bytes), chunk_bytes_max_(chunk_bytes_max) {}
     NodePool(const NodePool&) = delete;
     NodePool& operator=(const NodePool&) = delete;
 
@@ -67,6 +71,15 @@ public:
     // The total memory obtained from the system, whether in use or free.
     std::size_t bytes() const noexcept { return bytes_.load(std::memory_order_relaxed); }
 
+    // An upper bound on the growth of bytes() when two nodes of `node_bytes` and `other_bytes` of further nodes are
+    // allocated, not counting the unusable ends of further chunks. Writer only.
+    std::size_t growth_bytes_max(std::size_t node_bytes, std::size_t other_bytes) const noexcept {
+        if (static_cast<std::size_t>(state_.end - state_.at) >= 3 * node_bytes + other_bytes) return 0;
+        const std::size_t next = std::min((bytes() + other_bytes) / 2, chunk_bytes_max_);
+        return other_bytes +
+               round_up(next >= 2 * node_bytes ? next : 4 * node_bytes + chunk_bytes_min, chunk_bytes_min);
+    }
+
     // Whether the pool is large and less than half full, so that the index should call compact(). Writer only.
     bool mostly_free() const noexcept { return bytes() >= sparse_bytes_min && state_.bytes_in_use < bytes() / 2; }
 
@@ -96,8 +109,7 @@ public:
 
 private:
     static constexpr std::size_t chunk_bytes_min = 4_KiB;
-    static constexpr std::size_t chunk_bytes_max = 2_MiB; // one huge page
-    static constexpr std::size_t carve_bytes = 128;       // processors fetch cache lines in pairs
+    static constexpr std::size_t carve_bytes = 128; // processors fetch cache lines in pairs
     static constexpr std::size_t batch_bytes_max = 64_KiB;
     static constexpr std::size_t sparse_bytes_min = 64_KiB;
 
@@ -192,7 +204,7 @@ private:
     void add_chunk(std::size_t wanted) {
         const std::size_t half = round_up(bytes() / 2, chunk_bytes_min);
         Chunk*& last = state_.memory->chunks;
-        last = new Chunk{ZeroedPages(std::max(std::clamp(half, chunk_bytes_min, chunk_bytes_max), wanted)), last};
+        last = new Chunk{ZeroedPages(std::max(std::clamp(half, chunk_bytes_min, chunk_bytes_max_), wanted)), last};
         state_.at = last->pages.data();
         state_.end = state_.at + last->pages.bytes();
         bytes_.store(bytes() + last->pages.bytes(), std::memory_order_relaxed);
@@ -201,6 +213,7 @@ private:
     Epochs<Threads>& epochs_;
     const ReclaimEpoch birth_epoch_; // a scan that started before this epoch cannot see the pool's nodes
     std::array<std::size_t, Classes> class_bytes_;
+    const std::size_t chunk_bytes_max_;
     State state_;
     typename Threads::template Atomic<std::size_t> bytes_{0};
 };

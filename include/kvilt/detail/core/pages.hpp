@@ -45,6 +45,16 @@ public:
     char* data() const noexcept { return data_; }
     std::size_t bytes() const noexcept { return bytes_; }
 
+    // Splits off the last `bytes`, a multiple of the system's page size. The block must have been mapped.
+    ZeroedPages take_back(std::size_t bytes) noexcept {
+        ZeroedPages back;
+        bytes_ -= bytes;
+        back.data_ = data_ + bytes_;
+        back.bytes_ = bytes;
+        if (bytes_ == 0) data_ = nullptr;
+        return back;
+    }
+
 private:
     static constexpr std::size_t mapped_bytes_min = 128_KiB; // the usual mmap threshold of allocators
     static constexpr std::size_t alignment = 128;

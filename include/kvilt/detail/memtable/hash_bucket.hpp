@@ -12,29 +12,30 @@
 
 namespace kvilt::memtable::detail {
 
-// The contents of a slot, packed into one word. Bits 3 to 47 hold the record's address, bit 0 is the reference bit used
-// by caches, and the other 18 bits are a tag taken from the key's hash. The top bits of the tag determine the key's
-// home slot, so a bucket can grow without reading any keys.
+// The contents of a slot, packed into one word. Bits 3 to 47 hold the record's address, bits 0 and 1 are the use count
+// of a cache entry, and the other 17 bits are a tag taken from the key's hash. The top bits of the tag determine the
+// key's home slot, so a bucket can grow without reading any keys.
 class HashWord {
 public:
+    static constexpr unsigned uses_max = 3;
+
     HashWord() = default;
     explicit constexpr HashWord(std::uint64_t bits) noexcept : bits_(bits) {}
     HashWord(const LogRecord* record, std::uint64_t hash) noexcept
         : bits_(reinterpret_cast<std::uint64_t>(record) | (hash & tag_mask)) {}
 
-    static constexpr HashWord deleted() noexcept { return HashWord(mark_bit); }
+    static constexpr HashWord deleted() noexcept { return HashWord(1); }
 
     bool empty() const noexcept { return bits_ == 0; }
     bool live() const noexcept { return (bits_ & address_mask) != 0; }
     bool tagged(std::uint64_t hash) const noexcept { return ((bits_ ^ hash) & tag_mask) == 0; }
-    bool marked() const noexcept { return (bits_ & mark_bit) != 0; }
+    unsigned uses() const noexcept { return static_cast<unsigned>(bits_ & uses_max); }
     LogRecord* record() const noexcept { return reinterpret_cast<LogRecord*>(bits_ & address_mask); }
 
     HashWord with(const LogRecord* record) const noexcept {
         return HashWord((bits_ & ~address_mask) | reinterpret_cast<std::uint64_t>(record));
     }
-    HashWord with_mark() const noexcept { return HashWord(bits_ | mark_bit); }
-    HashWord without_mark() const noexcept { return HashWord(bits_ & ~mark_bit); }
+    HashWord with_uses(unsigned uses) const noexcept { return HashWord((bits_ & ~std::uint64_t{uses_max}) | uses); }
 
     // Returns the slot, out of 2^slot_bits, at which probing for a key starts. Only 16 bits of the tag are available
     // for this, so records cluster in a bucket with more than 2^16 slots. Buckets grow that large only if many hashes
@@ -46,8 +47,7 @@ public:
     std::size_t home_slot(unsigned slot_bits) const noexcept { return home_slot(bits_, slot_bits); }
 
 private:
-    static constexpr std::uint64_t mark_bit = 1;
-    static constexpr std::uint64_t tag_mask = 0xffff'0000'0000'0006;
+    static constexpr std::uint64_t tag_mask = 0xffff'0000'0000'0004;
     static constexpr std::uint64_t address_mask = 0x0000'ffff'ffff'fff8;
 
     std::uint64_t bits_ = 0;

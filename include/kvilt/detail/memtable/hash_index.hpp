@@ -23,9 +23,9 @@ inline std::uint64_t process_seed() {
 }
 
 // Supports one writer and any number of lock-free readers. In-place changes never make a reader miss a key. To grow,
-// split or shrink a bucket, the writer builds a copy and publishes it in the directory. If `Marks` is set, find() sets
-// the reference bit of the record that it returns.
-template <ThreadsTag Threads, bool Marks>
+// split or shrink a bucket, the writer builds a copy and publishes it in the directory. If `CountsUses` is set, find()
+// and an overwrite raise the key's use count, which saturates at 3.
+template <ThreadsTag Threads, bool CountsUses>
 class HashIndex {
     using Bucket = HashBucket<Threads>;
     using BucketRef = HashBucketRef<Threads>;
@@ -56,8 +56,11 @@ public:
         bool waits_ = false;
     };
 
-    explicit HashIndex(Epochs<Threads>& epochs, std::uint64_t seed = process_seed())
-        : seed_(seed), epochs_(epochs), birth_epoch_(epochs.now()), pool_(epochs, bucket_bytes()) {
+    // A cache passes its `budget` in bytes. The index then grows in steps that are small compared with the budget.
+    explicit HashIndex(Epochs<Threads>& epochs, std::uint64_t seed = process_seed(),
+                       std::size_t budget = ~std::size_t{0})
+        : seed_(seed), epochs_(epochs), birth_epoch_(epochs.now()), slot_bits_split_(slot_bits_split_for(budget)),
+          pool_(epochs, bucket_bytes(), chunk_bytes_for(budget)) {
         auto directory = std::make_unique<Directory>(0);
         directory->entries[0].store(make_bucket(0, slot_bits_min));
         directory_.store(directory.release());
@@ -73,7 +76,9 @@ public:
         if (const auto place = bucket.find(hash, key); place.slot != nullptr) {
             LogRecord* const previous = place.word.record();
             record->set_older(previous);
-            place.slot->store(place.word.with(record), std::memory_order_release);
+            HashWord word = place.word.with(record);
+            if constexpr (CountsUses) word = word.with_uses(std::min(word.uses() + 1, HashWord::uses_max));
+            place.slot->store(word, std::memory_order_release);
             return previous;
         }
         while (bucket.bucket()->used >= bucket.used_max()) bucket = make_room(bucket, hash);
@@ -108,18 +113,20 @@ public:
         if (pool_.mostly_free()) pool_.compact([this] { move_buckets(); });
     }
 
-    // Like find(), but does not set the reference bit.
+    // Like find(), but does not count as a use.
     LogRecord* peek(Bytes key) const {
         const auto hash = hash_of(key);
         const auto place = bucket_of(hash).find(hash, key);
         return place.slot != nullptr ? place.word.record() : nullptr;
     }
 
-    // Clears the reference bit of `head`. Returns true if `head` is the newest record of its key and the bit was set.
-    bool test_and_clear_mark(LogRecord* head) {
+    // Lowers the use count of `head` by up to `uses`. Returns true if `head` is the newest record of its key and the
+    // count was not 0.
+    bool take_uses(LogRecord* head, unsigned uses) {
         const auto place = place_of(head);
-        if (place.slot == nullptr || !place.word.marked()) return false;
-        place.slot->store(place.word.without_mark(), std::memory_order_release);
+        const unsigned before = place.word.uses();
+        if (before == 0) return false;
+        place.slot->store(place.word.with_uses(before - std::min(before, uses)), std::memory_order_release);
         return true;
     }
 
@@ -138,10 +145,18 @@ public:
     std::size_t count() const noexcept { return count_.load(std::memory_order_relaxed); }
     std::size_t bytes_used() const noexcept { return pool_.bytes() + directory_bytes_.load(std::memory_order_relaxed); }
 
+protected:
+    std::uint64_t hash_of(Bytes key) const noexcept { return checksum64(key, seed_); }
+
+    // The most that bytes_used() grows when a bucket of the usual size splits and `other_bytes` are added. Writer only.
+    std::size_t growth_bytes_max(std::size_t other_bytes) const noexcept {
+        return pool_.growth_bytes_max(Bucket::bytes_for(slot_bits_split_), other_bytes) +
+               2 * directory_bytes_.load(std::memory_order_relaxed);
+    }
+
 private:
     static constexpr unsigned slot_bits_min = 3;
-    static constexpr unsigned slot_bits_split = 12; // a bucket splits when it reaches 4096 slots
-    static constexpr unsigned slot_bits_max = 24;   // for keys that splitting cannot separate
+    static constexpr unsigned slot_bits_max = 24; // for keys that splitting cannot separate
     static constexpr unsigned depth_max = 32;
 
     static constexpr std::size_t size_classes = slot_bits_max - slot_bits_min + 1;
@@ -164,12 +179,19 @@ private:
         const std::unique_ptr<Entry[]> entries;
     };
 
-    std::uint64_t hash_of(Bytes key) const noexcept { return checksum64(key, seed_); }
+    // Buckets split at 4096 slots, or at 256 to 2048 slots if the budget is below 64 MiB.
+    static unsigned slot_bits_split_for(std::size_t budget) noexcept {
+        return (std::clamp(static_cast<unsigned>(std::bit_width(budget)), 19U, 27U) - 3) / 2;
+    }
+    static std::size_t chunk_bytes_for(std::size_t budget) noexcept {
+        if (budget >= 64_MiB) return decltype(pool_)::huge_page_bytes;
+        return std::max(budget / 128, 3 * Bucket::bytes_for(slot_bits_split_for(budget)));
+    }
 
     static LogRecord* find_in(BucketRef bucket, std::uint64_t hash, Bytes key) noexcept {
         const auto place = bucket.find(hash, key);
-        if constexpr (Marks) {
-            if (place.slot != nullptr && !place.word.marked()) mark(place.slot, place.word);
+        if constexpr (CountsUses) {
+            if (place.slot != nullptr && place.word.uses() != HashWord::uses_max) count_use(place.slot, place.word);
         }
         return place.word.record();
     }
@@ -185,12 +207,12 @@ private:
         return place.word.record() == head ? place : typename BucketRef::Place{};
     }
 
-    // A race with the writer can lose the reference bit, but never a record.
-    static void mark(Slot* slot, HashWord word) noexcept {
+    // A race with the writer can lose a use, but never a record.
+    static void count_use(Slot* slot, HashWord word) noexcept {
         if constexpr (Threads::many)
-            slot->compare_exchange_strong(word, word.with_mark(), std::memory_order_relaxed);
+            slot->compare_exchange_strong(word, word.with_uses(word.uses() + 1), std::memory_order_relaxed);
         else
-            slot->store(word.with_mark());
+            slot->store(word.with_uses(word.uses() + 1));
     }
 
     BucketRef make_bucket(unsigned depth, unsigned slot_bits) {
@@ -203,9 +225,10 @@ private:
     // Makes room in the full bucket for `hash` by purging deleted slots, doubling it or splitting it. Returns the new
     // bucket for `hash`.
     BucketRef make_room(BucketRef full, std::uint64_t hash) {
-        const bool crowded = full.bucket()->live >= full.slot_count() / 2;
+        // A cache pays for a larger index with misses, so it purges more often before it grows.
+        const bool crowded = full.bucket()->live >= full.slot_count() / 8 * (CountsUses ? 5 : 4);
         if (!crowded) return rebuild(full, hash, full.slot_bits());
-        if (full.slot_bits() >= slot_bits_split && may_split(full)) {
+        if (full.slot_bits() >= slot_bits_split_ && may_split(full)) {
             split(full, hash);
             return bucket_of(hash);
         }
@@ -276,7 +299,7 @@ private:
     // read any keys.
     void move_buckets() {
         const Directory& before = *directory_.load(std::memory_order_relaxed);
-        unsigned depth = static_cast<unsigned>(std::bit_width(count() / 1024));
+        unsigned depth = static_cast<unsigned>(std::bit_width(count() >> (slot_bits_split_ - 2)));
         for (std::size_t at = 0; at < before.count(); ++at) depth = std::min(depth, bucket_in(before, at)->depth);
         auto after = std::make_unique<Directory>(depth);
         const std::size_t span = before.count() >> depth;
@@ -316,6 +339,7 @@ private:
     const std::uint64_t seed_;
     Epochs<Threads>& epochs_;
     const ReclaimEpoch birth_epoch_;
+    const unsigned slot_bits_split_;
     kvilt::detail::NodePool<Threads, size_classes> pool_;
     typename Threads::template Atomic<Directory*> directory_{nullptr};
     typename Threads::template Atomic<std::size_t> directory_bytes_{sizeof(BucketRef)};

@@ -59,6 +59,8 @@ private:
             const bool scanned = known != known_.end() && known->number == number;
             const Segment segment = scanned ? *known++ : Segment{number, 0, 0};
             if (number == state_.log->active() || number <= state_.stale_until || segment.due > now_) continue;
+            if constexpr (P::evicting)
+                if (cleaner_.is_open(number)) continue;
             cursor_ = {.number = number};
             swept_until_ = segment.swept_until;
             summary_.restart(now_);

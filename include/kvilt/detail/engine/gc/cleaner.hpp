@@ -16,6 +16,7 @@
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/gc/cleaning_order.hpp>
 #include <kvilt/detail/engine/gc/cleaning_sizes.hpp>
+#include <kvilt/detail/engine/gc/evictor.hpp>
 #include <kvilt/detail/engine/gc/range_sweeper.hpp>
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
 #include <kvilt/detail/engine/state.hpp>
@@ -37,8 +38,16 @@ public:
     Cleaner(State<P>&, VersionChains<P>&) {}
 };
 
+// A cache evicts records instead of keeping all of them.
 template <class P>
-    requires(!P::tables)
+    requires(!P::tables && P::evicting)
+class Cleaner<P> : public Evictor<P> {
+public:
+    using Evictor<P>::Evictor;
+};
+
+template <class P>
+    requires(!P::tables && !P::evicting)
 class Cleaner<P> {
 public:
     Cleaner(State<P>& state, VersionChains<P>& chains) : state_(state), chains_(chains) {}
@@ -202,10 +211,7 @@ private:
         }
         if (fits(body_bytes, grows)) return {};
         if (grows && !sizes_.check_budget()) sweep_ranges(~std::size_t{0});
-        if constexpr (P::evicting)
-            KVILT_TRY(evict(body_bytes));
-        else if (grows)
-            KVILT_TRY(sizes_.check_budget());
+        if (grows) KVILT_TRY(sizes_.check_budget());
         if constexpr (P::durable)
             if (last_begun_ == 0 && continue_reopened(body_bytes)) return {};
         return rotate(body_bytes, grows ? ReservedSpaceUse::puts : ReservedSpaceUse::erases);
@@ -225,23 +231,6 @@ private:
 
     static constexpr std::size_t slice_records = 64;
     static constexpr std::size_t check_bytes = 4096;
-
-    // Evicts records until there is room for another segment. Two passes over the log are enough, because the first
-    // pass clears every record's reference bit, and the second can then evict any record. Segments that readers can
-    // still see are freed later.
-    Result<void> evict(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
-        state_.free_ready();
-        const std::size_t budget = state_.options.memtable.bytes_max;
-        const std::size_t wanted =
-            std::max(body_bytes, sizes_.segment_bytes()) + FileHeader::bytes + Frame::header_bytes;
-        if (wanted > budget)
-            return failure(Errc::full, "write",
-                           "a record of " + std::to_string(body_bytes) + " bytes does not fit in a cache of " +
-                               std::to_string(budget) + " bytes; raise .memtable.bytes_max");
-        for (std::size_t left = 2 * state_.log->segments().size(); left > 0 && sizes_.over(budget - wanted); --left)
-            KVILT_TRY(step(sizes_.segment_bytes()));
-        return {};
-    }
 
     // Returns true if a frame may be appended to the active segment. A frame that is large relative to the store needs
     // a segment of its own, so that the cleaner can avoid copying it (see stays_in_place()). On a full device, the
@@ -316,8 +305,7 @@ private:
     // live. Copying it would cost as much as the original write and gain nothing. Requiring all records to be live also
     // ensures that no existing tombstone hides any of them, which CleaningOrder relies on.
     bool stays_in_place() KVILT_REQUIRES(writer_lock) {
-        const std::size_t records_max =
-            P::evicting ? 1 : state_.log->used_bytes(cursor_.number) / sizes_.large_bytes_min();
+        const std::size_t records_max = state_.log->used_bytes(cursor_.number) / sizes_.large_bytes_min();
         std::size_t records = 0;
         for (LogCursor ahead = cursor_; state_.log->next(ahead) != nullptr;)
             if (++records > records_max) return false;
@@ -423,22 +411,10 @@ private:
             state_.active->index.erase(head);
             return false;
         }
-        if constexpr (P::evicting) {
-            if (!state_.active->index.second_chance(head)) {
-                state_.live_bytes -= State<P>::weight(*head);
-                state_.active->index.erase(head);
-                return false;
-            }
-        }
         return true;
     }
 
-    LogRecord* peek(Bytes key) const KVILT_REQUIRES(writer_lock) {
-        if constexpr (P::evicting)
-            return state_.active->index.peek(key);
-        else
-            return state_.active->index.find(key);
-    }
+    LogRecord* peek(Bytes key) const KVILT_REQUIRES(writer_lock) { return state_.active->index.find(key); }
 
     Result<void> copy_live(std::span<LogRecord* const> moves, std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if (moves.empty()) return {};

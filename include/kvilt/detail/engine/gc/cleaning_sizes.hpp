@@ -30,7 +30,7 @@ public:
     // counting them would only make the cleaner move the same records again.
     std::size_t used_bytes() const KVILT_REQUIRES(writer_lock) {
         const std::size_t bytes = state_.log->memory_bytes() + state_.active->index.bytes_used();
-        return P::evicting ? bytes : bytes - state_.retired_bytes.load(std::memory_order_relaxed);
+        return bytes - state_.retired_bytes.load(std::memory_order_relaxed);
     }
     // The size of the log, excluding the unused part of the active segment and segments that are about to be freed.
     std::size_t log_bytes() const KVILT_REQUIRES(writer_lock) {
@@ -42,7 +42,7 @@ public:
     // bound even with the segments that are still in use.
     std::size_t limit() const noexcept KVILT_REQUIRES(writer_lock) {
         if constexpr (P::evicting)
-            return state_.options.memtable.bytes_max / 16 * 14;
+            return state_.options.memtable.bytes_max; // which the Evictor enforces on every write
         else {
             const std::size_t live = state_.live_bytes;
             return live + live * 3 / 4 + slack_bytes();
@@ -79,10 +79,7 @@ public:
 
     // Segments are limited to a sixteenth of the live data, because up to one whole segment may be unused space.
     std::size_t segment_bytes() const noexcept KVILT_REQUIRES(writer_lock) {
-        if constexpr (P::evicting)
-            return state_.options.memtable.bytes_max / 16;
-        else
-            return std::max(base_segment_bytes(), state_.live_bytes / 16);
+        return std::max(base_segment_bytes(), state_.live_bytes / 16);
     }
 
     std::size_t small_bytes_max() const noexcept KVILT_REQUIRES(writer_lock) {
