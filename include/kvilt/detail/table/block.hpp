@@ -1,10 +1,11 @@
-// A block of a table file: its entries, the heads of their keys, and the offsets of the entries.
+// An SSTable data block: the entries, followed by their key heads and their offsets.
 // docs/formats/table.md
 //
 //   stored block   payload | zeros | trailer (24 bytes)
-//   body           entries, each from a multiple of 8 | u64 heads[count] | u16 offsets[count] | zeros to 8
+//   body           entries, each 8-byte aligned | u64 heads[count] | u16 offsets[count] | zeros to 8
 //
-// The payload is the body, compressed or not.
+// The payload is the body, possibly compressed. All keys in a block share a prefix of `skip` bytes. A key's head is the
+// next eight bytes as a big-endian integer, so a search can compare integers instead of keys.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -18,10 +19,10 @@
 
 namespace kvilt::table_file {
 
-inline constexpr std::size_t entry_unit = 8; // entries begin at multiples of this
+inline constexpr std::size_t entry_unit = 8; // alignment of entries
 inline constexpr std::size_t entries_max = 65'535;
 inline constexpr std::size_t skip_max = 255;
-inline constexpr std::size_t expansion_max = 1024; // a body has at most this many times the size of its stored payload
+inline constexpr std::size_t expansion_max = 1024; // maximum ratio of a body's size to its stored size
 
 inline std::size_t common_prefix(Bytes a, Bytes b) noexcept {
     const std::size_t limit = std::min(a.size(), b.size());
@@ -42,7 +43,7 @@ inline constexpr std::size_t varint_bytes(std::uint64_t value) noexcept {
     return (static_cast<std::size_t>(std::bit_width(value | 1)) + 6) / 7;
 }
 
-// The size of the entry of `record`, with padding.
+// The encoded size of `record`, including padding.
 inline std::size_t bytes(const Record& record) noexcept {
     const std::size_t key = record.key.size(), stamp = record.cell.stamp.size(), value = record.cell.value.size();
     const std::size_t header = varint_bytes(key << 2) + varint_bytes(value) + varint_bytes(record.sequence) +
@@ -50,7 +51,7 @@ inline std::size_t bytes(const Record& record) noexcept {
     return round_up(header + key + stamp + value, entry_unit);
 }
 
-// Writes the entry, which takes `size` bytes: the result of bytes(record). Returns where its key begins.
+// Encodes `record` at `to` and returns the address of its key. `size` must equal bytes(record).
 inline const char* write(char* to, const Record& record, std::size_t size) noexcept {
     const Cell& cell = record.cell;
     std::memset(to + size - entry_unit, 0, entry_unit); // the padding; the data may overwrite it
@@ -80,14 +81,14 @@ inline bool take_varint(const char*& at, const char* limit, std::uint64_t& value
     return false;
 }
 
-// Decodes the most common kind of header at once: without a stamp, at most eight bytes long, with one byte for the size
-// of the key and one or two for the size of the value.
+// Fast path that decodes the most common kind of header from a single word. Such a header has no stamp and is at most
+// eight bytes long, with a one-byte key length and a one- or two-byte value length.
 struct ShortHeader {
     std::size_t bytes;
     std::uint64_t value;
     std::uint64_t sequence;
 
-    // Whether the header that begins with `word` is of this kind.
+    // Whether the header that starts with `word` qualifies for the fast path.
     [[gnu::always_inline]] static bool fits(std::uint64_t word) noexcept {
         return (word & 0x82) == 0 && (word & 0x80'8000) != 0x80'8000 && varint_ends(word) != 0;
     }
@@ -99,7 +100,7 @@ struct ShortHeader {
         const std::uint64_t ends = varint_ends(word);
         bytes = before + 1 + static_cast<unsigned>(std::countr_zero(ends)) / 8;
         value = (word >> 8 & 0x7f) | (before == 3 ? word >> 9 & 0x3f80 : 0);
-        // Joins the seven bits of each byte, first into groups of 14 bits, then of 28.
+        // Pack the 7-bit varint groups into 14-bit groups, and then into 28-bit groups.
         const std::uint64_t bytes_of_7 = rest & (ends ^ (ends - 1)) & ~highs;
         const std::uint64_t of_14 = (bytes_of_7 & 0x007f'007f'007f'007f) | (bytes_of_7 & 0x7f00'7f00'7f00'7f00) >> 1;
         const std::uint64_t of_28 = (of_14 & 0x0000'3fff'0000'3fff) | (of_14 & 0x3fff'0000'3fff'0000) >> 2;
@@ -109,16 +110,16 @@ struct ShortHeader {
 private:
     static constexpr std::uint64_t highs = 0x8080'8080'8080'8080;
 
-    // The length of the two sizes in front of the sequence: 2 or 3.
+    // The number of bytes (2 or 3) taken by the two lengths that precede the sequence number.
     [[gnu::always_inline]] static std::size_t size_bytes(std::uint64_t word) noexcept { return 2 + (word >> 15 & 1); }
 
-    // The high bit of each byte after the sizes that can end a varint.
+    // Sets the high bit of every byte after the lengths that could terminate a varint.
     [[gnu::always_inline]] static std::uint64_t varint_ends(std::uint64_t word) noexcept {
         return (~word & highs) >> 8 * size_bytes(word);
     }
 };
 
-// read() for all kinds of headers.
+// The slow path of read(), which handles any header.
 [[gnu::noinline]] inline const char* read_any(const char* at, const char* limit, Record& record) noexcept {
     const char* const begin = at;
     std::uint64_t key = 0, value = 0, sequence = 0, stamp = 0;
@@ -135,8 +136,8 @@ private:
     return begin + bytes;
 }
 
-// Decodes the entry at `at` into `record`, reading no byte from `limit` on. Returns the end of the entry with its
-// padding, or null if there is no valid entry. Safe for any bytes.
+// Decodes the entry at `at` into `record`. Returns the end of the entry, including padding, or null if the entry is
+// malformed. Never reads at or past `limit`, so it is safe on corrupt input.
 [[gnu::always_inline]] inline const char* read(const char* at, const char* limit, Record& record) noexcept {
     if (limit - at < std::ptrdiff_t{entry_unit}) [[unlikely]]
         return nullptr;
@@ -155,7 +156,7 @@ private:
     return at + bytes;
 }
 
-// Whether the padding of an entry that read() has decoded is zero. `end` is what read() returned.
+// Whether a decoded entry's padding is all zeros. `end` is the pointer that read() returned.
 inline bool padding_is_zero(const Record& record, const char* end) noexcept {
     const auto padding = static_cast<std::size_t>(end - record.cell.value.data()) - record.cell.value.size();
     return padding == 0 || coding::load<std::uint64_t>(end - entry_unit) >> (64 - 8 * padding) == 0;
@@ -163,7 +164,7 @@ inline bool padding_is_zero(const Record& record, const char* end) noexcept {
 
 } // namespace entry
 
-// A block's body in memory, 8-byte aligned. Whoever creates one must have checked it with body_defect().
+// A view of an 8-byte-aligned block body in memory. The body must pass body_defect() before it is searched or read.
 class BlockView {
 public:
     BlockView() = default;
@@ -171,7 +172,7 @@ public:
         : data_(body.data()), entries_bytes_(static_cast<std::uint32_t>(entries_bytes(body.size(), count))),
           count_(static_cast<std::uint16_t>(count)), skip_(static_cast<std::uint8_t>(skip)) {}
 
-    // The size of the entries in a body, or 0 if the body is too small for `count` of them.
+    // The total size of the entries in a body, or 0 if the body cannot hold `count` entries.
     static std::size_t entries_bytes(std::size_t body, std::size_t count) noexcept {
         const std::size_t tail = tail_bytes(count);
         return count == 0 || body < tail + count * entry_unit || body % 8 != 0 ? 0 : body - tail;
@@ -195,16 +196,16 @@ public:
         return record;
     }
 
-    // Prefetches the entry and some that follow it.
+    // Prefetches the entry and the next few entries.
     void prefetch(std::size_t ordinal) const noexcept { prefetch_lines(data_ + offset(ordinal), 16); }
 
-    // The index of the first entry whose key is at or above `key`, or count() if there is none. It is the newest
-    // version of its key in this block.
+    // The index of the first entry whose key is >= `key`, or count() if there is none. That entry is the newest version
+    // of its key in this block.
     std::size_t lower_bound(Bytes key) const noexcept { return lower_bound(key, guess(key)); }
 
-    // lower_bound() in two steps. guess() compares heads only. It is right if the key has the block's common prefix and
-    // no other key has the same head. The second step reads the entry there, which the caller will read anyway, to make
-    // sure.
+    // lower_bound() split into two steps. guess() compares only heads, and is correct if the key has the block's common
+    // prefix and no other key shares its head. The second step confirms the guess by reading that entry, which the
+    // caller is about to read anyway.
     std::size_t guess(Bytes key) const noexcept {
         return first_head(0, count_, key.size() < skip_ ? 0 : coding::head(key.substr(skip_)));
     }
@@ -229,8 +230,8 @@ public:
         return low;
     }
 
-    // Returns what is wrong with the body, or null if it is valid: entries back to back and in order, with the right
-    // heads, offsets and padding.
+    // Describes the corruption in the body, or returns null if there is none. In a valid body the entries are
+    // contiguous and sorted, and the heads, offsets and padding match them.
     const char* body_defect() const noexcept;
 
 private:
@@ -243,7 +244,7 @@ private:
         return low;
     }
 
-    // Compares in steps of eight bytes: eight bytes behind both must be readable.
+    // Compares eight bytes at a time, so it may read up to eight bytes past the end of either range.
     static bool alike(const char* a, const char* b, std::size_t count) noexcept {
         for (; count > 8; a += 8, b += 8, count -= 8)
             if (coding::load<std::uint64_t>(a) != coding::load<std::uint64_t>(b)) return false;
@@ -261,8 +262,8 @@ private:
     std::uint8_t skip_ = 0;
 };
 
-// Runs for every block that is read for the first time: 4 KiB of short entries. So it avoids calls, and compares eight
-// bytes at a time; behind each entry there are always eight readable bytes, at least those of a head.
+// This is a hot path: it runs on the first read of every block, typically 4 KiB of short entries. It therefore avoids
+// calls and compares eight bytes at a time. The over-read is safe because at least one head follows every entry.
 inline const char* BlockView::body_defect() const noexcept {
     if (entries_bytes_ == 0) return "the block's size fields are inconsistent";
     const char* at = data_;
@@ -295,7 +296,7 @@ inline const char* BlockView::body_defect() const noexcept {
 
 // The last 24 bytes of a stored block:
 //   u32 body bytes | u32 payload bytes | u16 count | u8 skip | u8 compression | u32 zero | u64 checksum
-// The checksum covers everything before it. Its seed depends on the store, the file and the offset.
+// The checksum covers all preceding bytes of the block. It is seeded with the store, the file and the offset.
 struct BlockTrailer {
     std::size_t body_bytes = 0;
     std::size_t payload_bytes = 0;
@@ -307,8 +308,8 @@ struct BlockTrailer {
     static constexpr std::size_t body_bytes_min = 24;          // one entry, one head, one offset
     static constexpr std::size_t stored_bytes_min = bytes + 8; // with the smallest payload
 
-    // The size of a stored block without its trailer. If the body was compressed to less than one part in
-    // expansion_max, zeros fill it up. So a reader never allocates more than expansion_max times what it has read.
+    // The size of a stored block, excluding the trailer. A body that compresses by more than a factor of expansion_max
+    // is padded with zeros, so that a reader never has to allocate more than expansion_max times the bytes it has read.
     static std::size_t padded(std::size_t payload, std::size_t body) noexcept {
         return round_up(std::max(payload, (body + expansion_max - 1) / expansion_max), 8);
     }
@@ -325,7 +326,7 @@ struct BlockTrailer {
         coding::store(at + 16, checksum64({block, stored_bytes - 8}, seed));
     }
 
-    // Decodes the trailer of any bytes. Use its sizes only if defect() returns null.
+    // Decodes the trailer without validating it. Do not trust the sizes until defect() has returned null.
     static BlockTrailer read(Bytes stored) noexcept {
         const char* const at = stored.data() + stored.size() - bytes;
         return {coding::load<std::uint32_t>(at), coding::load<std::uint32_t>(at + 4),
@@ -333,8 +334,8 @@ struct BlockTrailer {
                 static_cast<compression::Kind>(at[11])};
     }
 
-    // Returns what is wrong with a stored block of at least `bytes` bytes, or null. Then the sizes and the padding are
-    // right; the body is not checked yet.
+    // Verifies the checksum, sizes and padding of a stored block, but not its body. Describes the corruption, or
+    // returns null if there is none. `stored` must be at least as long as a trailer.
     const char* defect(Bytes stored, std::uint64_t seed) const noexcept {
         const Bytes covered = stored.substr(0, stored.size() - 8);
         if (coding::load<std::uint64_t>(stored.data() + covered.size()) != checksum64(covered, seed))

@@ -8,7 +8,7 @@
 
 namespace kvilt::table_file {
 
-// The caller must add records by ascending key and descending sequence. For one thread at a time.
+// Records must be added in ascending key order, and newest first within a key. Not thread-safe.
 class BlockBuilder {
 public:
     explicit BlockBuilder(std::size_t block_bytes) noexcept : block_bytes_(block_bytes) {}
@@ -17,7 +17,7 @@ public:
     std::size_t count() const noexcept { return places_.size(); }
     std::size_t entries_bytes() const noexcept { return entries_.size(); }
 
-    // Whether the block would keep within its size with `record` in it. An empty block accepts any record.
+    // Whether `record` can be added without exceeding the block size. An empty block accepts any record.
     bool fits(const Record& record) const noexcept {
         return empty() || (count() < entries_max && entries_.size() + entry::bytes(record) +
                                                             BlockView::tail_bytes(count() + 1) + BlockTrailer::bytes <=
@@ -36,11 +36,11 @@ public:
         return place.at;
     }
 
-    // The key of the last record, valid until the next call that is not const. The block must not be empty.
+    // The last key added, valid until the next non-const call. The block must not be empty.
     Bytes key_last() const noexcept { return key_of(places_.back()); }
 
-    // Completes the body and fills the trailer as for an uncompressed block. The caller may append to the string until
-    // clear().
+    // Completes the body and fills in `trailer` as if the block were uncompressed. The caller may append to the
+    // returned string until it calls clear().
     std::string& finish(BlockTrailer& trailer);
 
     void clear() noexcept {
@@ -52,7 +52,7 @@ public:
 private:
     static constexpr std::size_t keep_bytes_max = std::size_t{1} << 20; // clear() frees a larger buffer
 
-    // Where an entry and its key begin.
+    // The position of an entry and of its key in entries_.
     struct Place {
         std::size_t at = 0;
         std::size_t key_at = 0;

@@ -1,4 +1,4 @@
-// Writes one table file.
+// Writes one SSTable.
 // docs/formats/table.md
 #pragma once
 
@@ -17,9 +17,9 @@
 
 namespace kvilt::table_file {
 
-// Appends to a file in pieces of 2 MiB, the size of a huge page, at multiples of that size. Some file systems keep what
-// is written at once in one piece of memory, and can map it as a huge page
-// (docs/decisions/0022-tables-are-written-in-huge-pages.md). An unfinished file is removed by the destructor.
+// Appends to a file in aligned chunks of 2 MiB, the size of a huge page. Some file systems cache each write in
+// contiguous memory, which they can then map as a huge page (docs/decisions/0022-tables-are-written-in-huge-pages.md).
+// The destructor deletes an unfinished file.
 class OutputFile {
 public:
     static constexpr std::size_t write_bytes = 2_MiB; // the last write may be smaller
@@ -32,7 +32,7 @@ public:
 
     std::uint64_t bytes() const noexcept { return written_ + waiting_; }
 
-    // Full pieces bypass the page cache from now on, until end_direct_io().
+    // Full chunks bypass the page cache until end_direct_io() is called.
     void use_direct_io(DirectWriter& writer) noexcept { direct_ = &writer; }
     KVILT_DECL Result<void> end_direct_io();
 
@@ -52,12 +52,13 @@ public:
         return append(std::string(round_up(bytes(), alignment) - bytes(), '\0'));
     }
 
-    // If `unsynced` is not null, it gets the file, and the caller must sync it.
+    // Syncs and closes the file. If `unsynced` is not null, the open file is moved there instead, for the caller to
+    // sync.
     KVILT_DECL Result<void> finish(std::unique_ptr<File>* unsynced);
 
 private:
     char* buffer() noexcept { return reinterpret_cast<char*>(pages_.data()); }
-    // The buffer grows as needed, because most tables are small.
+    // The buffer grows on demand, because most SSTables are small.
     KVILT_DECL void make_room(std::size_t bytes);
 
     KVILT_DECL Result<void> flush();
@@ -65,20 +66,20 @@ private:
     FileSystem* files_;
     std::string path_;
     std::unique_ptr<File> file_; // null when finished
-    std::vector<Page> pages_{};  // the buffer
-    std::size_t waiting_ = 0;    // bytes in it
+    std::vector<Page> pages_{};  // the write buffer
+    std::size_t waiting_ = 0;    // bytes buffered
     std::uint64_t written_ = 0;
     DirectWriter* direct_ = nullptr;
 };
 
-// Takes records by ascending key and descending sequence, and writes a table file. If it is destroyed before finish()
-// it removes the file. After an error it can only be destroyed. For one thread at a time.
+// Writes an SSTable from records in ascending key order, newest first within a key. Destroying the builder before
+// finish() deletes the file. After an error, the builder must be destroyed. Not thread-safe.
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression>
 class TableBuilder {
 public:
     using FilterBuilder = typename Filter::Builder;
 
-    // Returns Errc::exists if there is a file with this number: numbers are never reused.
+    // Returns Errc::exists if a file with this number already exists. File numbers are never reused.
     static Result<TableBuilder> create(const TableContext& context, std::uint64_t number,
                                        const TableFileOptions& options = {}) {
         const std::size_t block_bytes = options.block_bytes != 0 ? options.block_bytes : default_block_bytes;
@@ -91,7 +92,7 @@ public:
                             {*context.environment.files, std::move(path), std::move(file)});
     }
 
-    // Returns Errc::invalid_argument for a record that is out of order or over a limit. Copies the record.
+    // Copies the record into the file. Returns Errc::invalid_argument if it is out of order or exceeds a size limit.
     Result<void> add(const Record& record) {
         const int order =
             properties_.entries == 0 ? 1 : record.key.compare(block_.empty() ? Bytes(key_last_) : block_.key_last());
@@ -109,11 +110,12 @@ public:
         return {};
     }
 
-    // For files that nobody reads soon: their blocks bypass the page cache. Filter and index do not, because each
-    // look-up needs them.
+    // Writes the data blocks with direct I/O, for files that will not be read soon. The filter and the index still go
+    // through the page cache, because every lookup needs them.
     void use_direct_io(DirectWriter& writer) noexcept { output_.use_direct_io(writer); }
 
-    // The filter of a finished file may become that of the next one, which then needs no fresh memory.
+    // After finish(), the filter builder can be passed to the next file's reuse(), which avoids reallocating its
+    // memory.
     FilterBuilder take_filter() {
         FilterBuilder used;
         if constexpr (requires { used.clear(); }) {
@@ -125,12 +127,13 @@ public:
     void reuse(FilterBuilder used) { filter_ = std::move(used); }
 
     std::uint64_t number() const noexcept { return number_; }
-    // The size of the file so far, without filter and index.
+    // The file size so far, excluding the filter and the index.
     std::uint64_t bytes() const noexcept { return output_.bytes() + block_.entries_bytes(); }
     std::uint64_t entries() const noexcept { return properties_.entries; }
 
-    // Completes and syncs the file; the caller must sync the directory. There must be at least one record. In the
-    // result level and run are 0. If `unsynced` is not null, it gets the file, and the caller must sync that too.
+    // Completes and syncs the file, which must contain at least one record. The caller syncs the directory. The level
+    // and run in the result are 0. If `unsynced` is not null, the open file is moved there and the caller must sync it
+    // too.
     Result<TableFile> finish(std::unique_ptr<File>* unsynced = nullptr);
 
 private:
@@ -139,7 +142,7 @@ private:
     TableBuilder(std::uint64_t identity, std::uint64_t number, std::size_t block_bytes, OutputFile output)
         : identity_(identity), number_(number), output_(std::move(output)), block_(block_bytes) {}
 
-    // `order` is the comparison of the record's key with the one before.
+    // `order` is the result of comparing the record's key with the previous key.
     Result<void> check(const Record& record, int order) const {
         const Cell& cell = record.cell;
         if (record.key.size() > key_bytes_max + key_prefix_bytes_max || cell.value.size() > value_bytes_max ||
@@ -178,10 +181,10 @@ private:
     IndexBuilder index_;
     FilterBuilder filter_;
     Properties properties_;
-    std::uint64_t address_ = 0; // of the current block
-    std::string separator_;     // of the current block
+    std::uint64_t address_ = 0; // the current block's uncompressed offset
+    std::string separator_;     // the current block's index key
     std::string packed_;
-    std::string key_last_; // of the blocks before the current one
+    std::string key_last_; // the last key of the previous block
     Sequence sequence_last_ = 0;
     bool single_version_ = true;
 };

@@ -1,4 +1,4 @@
-// Writes the run of a bulk load: sorted files that no version has yet.
+// Writes the sorted run for a bulk load. Its SSTables belong to no Version until the run is installed.
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
@@ -17,12 +17,16 @@
 
 namespace kvilt::table {
 
-// Takes records in sorted groups, and writes each as a piece of its own. Records that come in order are the first
-// piece, whatever their number. If the pieces do not overlap they are one run, otherwise finish() merges them. Each
-// piece has a single sequence, which must be above all that the store has committed when the run is installed. Writers
-// go on meanwhile, so the sequences are chosen some way ahead of them. If they use them up, finish() writes the records
-// once more. If it is destroyed before release_to() it removes its files. Several threads may call write(); everything
-// else is for one thread. It works beside the maintenance of `Tables`, which must outlive it.
+// Records arrive in sorted groups, and each group is written as a separate piece. Records that arrive already in order
+// are streamed into the first piece, however many there are. If the pieces do not overlap, they already form a sorted
+// run; otherwise finish() merges them.
+//
+// All records in a piece share one sequence number, which must exceed every committed sequence number when the run is
+// installed. Writes continue during the load, so the sequence numbers are chosen well ahead of the writers. If the
+// writers catch up, finish() rewrites the records with a higher sequence number.
+//
+// Destroying the run before release_to() deletes its files. write() is thread-safe, but the other methods are not. The
+// run may be written concurrently with flushes and compactions of `Tables`, which must outlive it.
 template <class Tables, ThreadsTag Threads>
 class BulkRun {
     using Directory = typename Tables::Directory;
@@ -33,22 +37,22 @@ public:
     BulkRun(Tables& tables, bool direct_io) noexcept
         : tables_(&tables), direct_io_(direct_io), write_behind_(*tables.directory().environment().executor) {}
 
-    // The sequence for the next group. `committed` is the newest one of the store. finish() follows soon after the
-    // `last` group.
+    // Returns the sequence number for the next group. `committed` is the store's latest sequence number. `last` means
+    // that this is the final group, so finish() will follow soon.
     Sequence next_sequence(Sequence committed, bool last) noexcept {
         if (sequence_lowest_ != 0) return ++sequence_highest_;
         if (last) ahead_ = ahead_short;
         return sequence_lowest_ = sequence_highest_ = committed + ahead_;
     }
 
-    // Writes a record whose key is above all others before. Not after write().
+    // Appends a record whose key is greater than all previous keys. Must not be called after write().
     Result<void> append(const LogRecord& record, Sequence sequence) {
         if (pieces_.empty()) pieces_.push_back({new_writer(SyncFiles::later, long_run_writer()), sequence, true});
         return pieces_.front().writer->add_only_version({record.key(), sequence, record.cell()});
     }
 
-    // Writes records with ascending keys, each key once. `in_order` says whether they came like this: then other groups
-    // probably do not overlap them, and the files are synced early.
+    // Writes a group of records with strictly ascending keys. `in_order` means that they arrived sorted. Such a group
+    // is unlikely to overlap the others, so its files are synced early.
     Result<void> write(std::span<const LogRecord* const> records, Sequence sequence, bool in_order) {
         if (records.empty()) return {};
         Piece piece{new_writer(in_order ? SyncFiles::later : SyncFiles::perhaps_never, direct_writer_), sequence,
@@ -75,7 +79,7 @@ public:
         return {};
     }
 
-    // From now on, merging two values of one key is an error.
+    // Makes the merge fail if it finds two different values for one key.
     void refuse_two_values() noexcept { one_value_ = true; }
     static std::unexpected<Error> two_values() {
         return failure(Errc::exists, "bulk load",
@@ -85,7 +89,7 @@ public:
 
     bool empty() const noexcept { return pieces_.empty(); }
 
-    // Makes one run of everything, whose sequences are above `committed`, and syncs it.
+    // Combines the pieces into one sorted run with sequence numbers above `committed`, and syncs it.
     Result<void> finish(Sequence committed) {
         if (pieces_.empty()) return {};
         KVILT_TRY(pieces_.front().writer->finish_file()); // append() leaves it open
@@ -96,11 +100,11 @@ public:
         return tables_->directory().sync();
     }
 
-    // After finish().
+    // Valid after finish().
     Sequence sequence_lowest() const noexcept { return sequence_lowest_; }
     Sequence sequence_highest() const noexcept { return sequence_highest_; }
 
-    // Hands the files over, as a run of its own.
+    // Transfers the files to `edit` as a new sorted run.
     void release_to(TableEdit& edit) {
         const std::uint64_t run = tables_->directory().allocate_number();
         for (const Piece& piece : pieces_) piece.writer->release_to(edit, 0, run);
@@ -108,21 +112,21 @@ public:
     }
 
 private:
-    // How many sequences to leave to the writers at first, if it is soon installed and otherwise. What they do not use
-    // is lost, and larger sequences take more bytes in tables.
+    // How many sequence numbers to leave for concurrent writers: few if the run will be installed soon, and more
+    // otherwise. Unused numbers are lost, and larger sequence numbers take more space in SSTables.
     static constexpr Sequence ahead_short = Sequence{1} << 16;
     static constexpr Sequence ahead_long = Sequence{1} << 24;
     static constexpr Sequence ahead_most = Sequence{1} << 40;
-    static constexpr std::size_t prefetch_distance = 8; // sorted records are all over the memory
-    static constexpr std::size_t unsynced_max = 16;     // pieces whose files are kept open until they are synced
+    static constexpr std::size_t prefetch_distance = 8; // sorted records are scattered in memory
+    static constexpr std::size_t unsynced_max = 16;     // maximum number of pieces with open, unsynced files
 
     struct Piece {
         std::unique_ptr<Writer> writer;
         Sequence sequence;
-        bool stays; // otherwise it is only there to be merged, unless it is one of the last
+        bool stays; // if false, the piece is only merge input, unless it is among the last unsynced_max
     };
 
-    // For a run that one thread writes from the beginning to the end.
+    // The writer for a run that a single thread writes from start to finish.
     table_file::DirectWriter& long_run_writer() noexcept {
         if constexpr (Threads::many) return write_behind_;
         return direct_writer_;
@@ -132,11 +136,11 @@ private:
         auto writer = std::make_unique<Writer>(tables_->directory(), 0, 0, tables_->options().file_bytes_max,
                                                typename Directory::Retention::Snapshots{}, OlderRuns<Reader>(), nullptr,
                                                sync_files);
-        if (direct_io_ && sync_files == SyncFiles::later) writer->use_direct_io(direct); // others are soon merged
+        if (direct_io_ && sync_files == SyncFiles::later) writer->use_direct_io(direct); // the rest is merged soon
         return writer;
     }
 
-    // Whether no two pieces overlap, and all are synced or can be.
+    // Whether the pieces are disjoint, and every piece has been synced or still can be.
     bool are_one_run() const {
         std::vector<OpenFile<Reader>> files;
         for (std::size_t n = 0; n < pieces_.size(); ++n) {
@@ -148,7 +152,7 @@ private:
         return std::adjacent_find(files.begin(), files.end(), overlap) == files.end();
     }
 
-    // Writes the newest version of each key to a new run. The former pieces remove their files.
+    // Merges the pieces into a new run that keeps the newest version of each key, and deletes the old pieces' files.
     Result<void> merge(Sequence committed) {
         std::sort(pieces_.begin(), pieces_.end(),
                   [](const Piece& a, const Piece& b) { return a.sequence > b.sequence; });
@@ -167,7 +171,7 @@ private:
                 value_before = record.cell.value;
             }
             record.sequence = sequence;
-            KVILT_TRY(merged.writer->add(record)); // drops all versions of a key but the first, which is the newest
+            KVILT_TRY(merged.writer->add(record)); // keeps only the first (newest) version of each key
         }
         KVILT_TRY(records.status());
         KVILT_TRY(merged.writer->finish_file());
@@ -184,9 +188,9 @@ private:
     table_file::WriteBehind write_behind_;
     [[no_unique_address]] typename Threads::Mutex mutex_{};
     std::vector<Piece> pieces_{};
-    bool one_value_ = false; // for each key
+    bool one_value_ = false; // set by refuse_two_values()
     Sequence ahead_ = ahead_long;
-    Sequence sequence_lowest_ = 0; // 0: there are none yet
+    Sequence sequence_lowest_ = 0; // 0 until the first sequence number is assigned
     Sequence sequence_highest_ = 0;
 };
 

@@ -1,4 +1,4 @@
-// Writes pieces of table files that bypass the page cache.
+// Writes chunks of an SSTable with direct I/O, bypassing the page cache.
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
@@ -10,11 +10,11 @@
 
 namespace kvilt::table_file {
 
-struct alignas(4096) Page { // direct I/O needs the alignment
+struct alignas(4096) Page { // direct I/O requires aligned buffers
     char bytes[4096];
 };
 
-// Writes while the caller waits. Thread-safe.
+// The base class writes synchronously and is thread-safe.
 class DirectWriter {
 public:
     DirectWriter() = default;
@@ -22,11 +22,11 @@ public:
     DirectWriter& operator=(const DirectWriter&) = delete;
     virtual ~DirectWriter() = default;
 
-    // Writes the first `count` bytes of `pages`, or begins to, and then exchanges `pages` for others.
+    // Writes the first `count` bytes of `pages`. An asynchronous writer starts the write and swaps in another buffer.
     virtual Result<void> write(File& file, std::uint64_t offset, std::vector<Page>& pages, std::size_t count) {
         return file.write_direct(offset, bytes_of(pages, count));
     }
-    // Call it, or discard(), before the file is used in another way or closed: waits until all has been written.
+    // Waits for pending writes. Call wait() or discard() before closing the file or using it in any other way.
     virtual Result<void> wait() { return {}; }
     virtual void discard() noexcept {}
 

@@ -1,4 +1,4 @@
-// Which table files hold records that range tombstones hide.
+// Finds the SSTables that hold records covered by range tombstones.
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
@@ -10,7 +10,7 @@
 
 namespace kvilt::table {
 
-// Whether the file may have a record that the tombstone hides.
+// Whether the file may contain a record that the tombstone covers.
 inline bool hides_in(const RangeTombstone& tombstone, const TableFile& file) noexcept {
     return file.sequence_lowest < tombstone.sequence && file.erased_until < tombstone.sequence &&
            tombstone.overlaps(file.key_first, file.key_last);
@@ -21,12 +21,12 @@ inline bool any_hides_in(const RangeTombstones& erased, const TableFile& file) n
     return false;
 }
 
-// Whether the tombstone hides every record of the file.
+// Whether the tombstone covers every record in the file.
 inline bool hides_all_of(const RangeTombstone& tombstone, const TableFile& file) noexcept {
     return file.sequence_highest < tombstone.sequence && tombstone.covers(file.key_first, file.key_last);
 }
 
-// Files without a visible record, and tombstones that hide nothing in the others.
+// The files that are entirely covered, and the tombstones that cover nothing in the remaining files.
 struct ErasedFiles {
     std::vector<std::uint64_t> files{};
     std::vector<Sequence> hiding_nothing{};
@@ -50,15 +50,15 @@ ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) {
     return found;
 }
 
-// About how many bytes of the file the tombstone hides.
+// Estimates how many bytes of the file the tombstone covers.
 template <class Reader>
 std::uint64_t hidden_bytes(const RangeTombstone& tombstone, const TableFile& file, const Reader& reader) {
     if (!hides_in(tombstone, file)) return 0;
     return hides_all_of(tombstone, file) ? file.bytes : reader.bytes_between(tombstone.from, tombstone.to);
 }
 
-// Rewrites, where it is, a file of which tombstones hide a quarter. If there are many tombstones, which every read has
-// to search, it takes any file in which one hides something.
+// Picks a file to rewrite within its run because range tombstones cover at least a quarter of it. Every read has to
+// search the tombstones, so once there are many of them, any file with covered data qualifies.
 template <class Reader>
 std::optional<CompactionPlan> pick_erased(const Version<Reader>& version, const RangeTombstones& erased) {
     constexpr std::size_t tombstones_max = 64;

@@ -1,4 +1,4 @@
-// Decides which versions of a key a flush or a compaction keeps, if records may expire.
+// Decides which versions of a key survive a flush or compaction in a store with TTLs.
 // docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
@@ -9,8 +9,8 @@
 
 namespace kvilt::table {
 
-// As Retention, to which an expired record is a tombstone. `Snapshots_` is a Retention::Snapshots that also has the
-// time `expired_until`: what has expired then is absent for all readers. For one thread at a time.
+// Wraps Retention and treats expired records as tombstones. `Snapshots_` extends Retention::Snapshots with the time
+// `expired_until`; a record that has expired by then is invisible to every reader. Not thread-safe.
 template <class Snapshots_>
 class ExpiringRetention {
 public:
@@ -32,7 +32,7 @@ public:
 
     bool same_key(Bytes key) const noexcept { return retention_.same_key(key); }
 
-    // The deadlines of the records that were emitted since the last call.
+    // Summarizes the deadlines of the records emitted since the last call.
     FileDeadlines take_deadlines() noexcept {
         const FileDeadlines deadlines = file_.deadlines();
         file_.restart(expired_until_);

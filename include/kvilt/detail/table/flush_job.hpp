@@ -1,4 +1,4 @@
-// A flush, done in steps.
+// An incremental flush of a memtable to SSTables.
 #pragma once
 
 #include <kvilt/detail/table/run_writer.hpp>
@@ -8,9 +8,9 @@
 
 namespace kvilt::table {
 
-// Writes a new run at level 0. The source yields all versions of all keys, by ascending key and descending sequence; it
-// has valid(), record(), next(), and status() if it can fail. It may be a reference. The directory must outlive the
-// job. One call at a time.
+// Writes a new sorted run at level 0. The source yields every version of every key, in ascending key order and newest
+// first within a key. It provides valid(), record(), next() and, if it can fail, status(). `Source` may be a reference
+// type. The directory must outlive the job. Not thread-safe.
 template <class TableDirectory, class Source>
 class FlushJob {
 public:
@@ -22,15 +22,15 @@ public:
           writer_(directory, 0, directory.allocate_number(), file_bytes_max, snapshots, {version, 0, {}},
                   std::move(erased)) {}
 
-    // Takes about `bytes_budget` bytes of records; a sync at the end of each file comes on top. Returns true when the
-    // outputs are complete and durable. After an error the job can only be destroyed, which removes the outputs.
+    // Processes about `bytes_budget` bytes of records, and syncs each file that it completes. Returns true once the
+    // outputs are complete and durable. After an error the job must be destroyed, which deletes the outputs.
     Result<bool> step(std::size_t bytes_budget) {
         for (std::size_t spent = 0; source_.valid(); source_.next()) {
             if (spent >= bytes_budget) return false;
             const Record record = source_.record();
             spent += LogRecord::bytes_for(record);
             if (auto added = writer_.add(record); !added) {
-                if (added.error() == Errc::invalid_argument) KVILT_TRY(source_status()); // damage reorders keys
+                if (added.error() == Errc::invalid_argument) KVILT_TRY(source_status()); // corruption can reorder keys
                 return std::unexpected(std::move(added).error());
             }
         }
@@ -41,7 +41,7 @@ public:
         return true;
     }
 
-    // Call it when the job is done. Empty if the source was empty, or no reader can see its records.
+    // The result of the finished job. Empty if the source had no records that any reader can see.
     TableEdit edit() const { return edit_; }
 
 private:

@@ -1,4 +1,4 @@
-// The parts of a table file that are not blocks: its name, properties and footer, and the seeds of its checksums.
+// SSTable file names, the properties section, the footer, and checksum seeds.
 // docs/formats/table.md
 //
 //   blocks | zeros to 64 | filter | index | properties | footer
@@ -23,17 +23,17 @@ KVILT_DECL std::string table_name(std::uint64_t number);
 
 KVILT_DECL std::string table_path(const TableContext& context, std::uint64_t number);
 
-// The suffix of a table's name until a durable manifest lists the file. So if a complete file without the suffix is not
-// in the manifest, it is either obsolete, or the manifest has lost an edit.
+// An SSTable's name carries this suffix until a durable manifest lists the file. If a complete file without the suffix
+// is missing from the manifest, then either the file is obsolete or the manifest has lost an edit.
 inline constexpr const char* new_table_suffix = ".new";
 
 KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) noexcept;
 
 struct TableFileOptions {
-    // The size of blocks, 512 bytes to 256 KiB. 0 means 4 KiB, or 16 KiB if compressed. A record that is larger gets a
-    // block of its own.
+    // The target block size, from 512 bytes to 256 KiB. 0 selects 4 KiB, or 16 KiB with compression. A larger record
+    // gets a block of its own.
     std::size_t block_bytes = 0;
-    const char* suffix = ""; // of the file's name
+    const char* suffix = ""; // appended to the file name
 
     static constexpr std::size_t block_bytes_min = 512;
     static constexpr std::size_t block_bytes_max = std::size_t{256} << 10;
@@ -42,12 +42,12 @@ struct TableFileOptions {
 inline constexpr std::uint32_t version = 1;
 inline constexpr std::size_t filter_alignment = 64;
 
-// The seed of a checksum. It depends on store, file and offset, so that bytes are not valid in any other place.
+// Checksums are seeded with the store, the file and the offset, so that misplaced data fails verification.
 inline std::uint64_t seed(std::uint64_t identity, std::uint64_t number, std::uint64_t offset) noexcept {
     return mix(mix(identity, number), offset);
 }
 
-// The end of the file:
+// The fixed-size footer at the end of the file:
 //   "kvilttbl" | u32 version | u8 filter | u8 compression | u8 single version | u8 0 | u64 number | u64 identity
 //   | u64 data bytes | u64 filter bytes | u64 index bytes | u64 properties bytes
 //   | u64 filter checksum | u64 index checksum | u64 properties checksum | u64 checksum
@@ -55,7 +55,7 @@ struct Footer {
     std::uint32_t format_version = version;
     filter::Kind filter = filter::Kind::none;
     compression::Kind compression = compression::Kind::none;
-    bool single_version = true; // no key has two records
+    bool single_version = true; // no key has more than one record
     std::uint64_t number = 0;
     std::uint64_t identity = 0;
     std::uint64_t data_bytes = 0;
@@ -77,8 +77,8 @@ struct Footer {
 
     KVILT_DECL void append_to(std::string& to) const;
 
-    // Decodes the footer. `from` are the last `bytes` bytes of a file of `file_bytes` bytes. On failure returns the
-    // reason.
+    // Decodes the footer from `from`, the last `bytes` bytes of a file whose size is `file_bytes`. On failure, returns
+    // a description of the corruption.
     static std::expected<Footer, const char*> read(Bytes from, std::uint64_t file_bytes) noexcept;
 };
 
@@ -90,7 +90,7 @@ inline std::expected<Footer, const char*> Footer::read(Bytes from, std::uint64_t
         return std::unexpected("the footer's checksum does not match");
     Footer footer;
     footer.format_version = reader.fixed<std::uint32_t>();
-    if (footer.format_version != version) return footer; // the rest may have another meaning there
+    if (footer.format_version != version) return footer; // other versions may lay out the rest differently
     const auto filter = reader.fixed<std::uint8_t>();
     const auto compression = reader.fixed<std::uint8_t>();
     const auto single_version = reader.fixed<std::uint8_t>();
@@ -113,7 +113,7 @@ inline std::expected<Footer, const char*> Footer::read(Bytes from, std::uint64_t
     return footer;
 }
 
-// Facts about the file's records, which must agree with the manifest.
+// A summary of the file's records, which must match the file's entry in the manifest.
 //   u64 entries | u64 tombstones | u64 lowest sequence | u64 highest sequence | u32 first key bytes
 //   | u32 last key bytes | first key | last key | zeros to 8
 struct Properties {
@@ -128,7 +128,7 @@ struct Properties {
 
     KVILT_DECL static std::optional<Properties> decode(Bytes from);
 
-    // The manifest's description of this file, without level and run.
+    // Builds the manifest entry for this file, leaving the level and run unset.
     KVILT_DECL TableFile table_file(std::uint64_t number, std::uint64_t bytes) const;
 };
 

@@ -21,7 +21,7 @@ KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) 
         remove_if_possible(*context.environment.files, path);
         remove_if_possible(*context.environment.files, path + new_table_suffix);
     }
-    KVILT_CATCH(const std::bad_alloc&) { // the next opening finds it again
+    KVILT_CATCH(const std::bad_alloc&) { // the next open cleans up the file
     }
 }
 

@@ -1,14 +1,14 @@
-// The index of a table file: it tells which block may have a key.
+// The SSTable index, which maps a key to the block that may contain it.
 // docs/formats/table.md
 //
 //   {u64 head, u64 place}[blocks] | u64 addresses[blocks], if the file has compressed blocks
-//   | u32 separator_ends[blocks] | separators | zeros to 8 | u32 blocks | u32 separator bytes | u32 prefix bytes | u32
-//   0
+//   | u32 separator_ends[blocks] | separators | zeros to 8
+//   | u32 blocks | u32 separator bytes | u32 prefix bytes | u32 0
 //
-// The separator of a block is a key between the blocks before it and its own first key: above all keys of the former,
-// or equal to the last of them, and not above the latter. That of the first block is empty. All others have a common
-// prefix, and the head is made of the bytes behind it. A place is the block's offset / 8, its count << 40 and its skip
-// << 56. An address is the offset that the block would have if no block were compressed.
+// A block's separator is >= the last key of the previous block and <= the block's own first key. The first block's
+// separator is empty. The other separators share a common prefix, and each head is built from the bytes after that
+// prefix. A place packs offset / 8 | count << 40 | skip << 56. An address is the offset that the block would have if no
+// block were compressed.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -35,7 +35,7 @@ struct BlockPlace {
     }
 };
 
-// For one thread at a time.
+// Not thread-safe.
 class IndexBuilder {
 public:
     void add(const BlockPlace& place, std::uint64_t address, Bytes separator) {
@@ -62,13 +62,13 @@ private:
     std::string separators_;
 };
 
-// Reads an index in place. Its bytes are 8-byte aligned and must outlive it. Thread-safe.
+// Reads an index in place. The bytes must be 8-byte aligned and must outlive the view. Thread-safe.
 class IndexView {
 public:
     IndexView() = default;
 
-    // Returns what is wrong with the index, or null: then all other members are safe. `data_bytes` is where the blocks
-    // end.
+    // Validates the index and describes the corruption, or returns null if there is none. The other methods are safe
+    // only after a successful call. `data_bytes` is the offset at which the data blocks end.
     const char* open(Bytes bytes, std::uint64_t data_bytes, bool with_addresses);
 
     std::size_t blocks() const noexcept { return blocks_; }
@@ -86,8 +86,8 @@ public:
         return {separators_ + from, separator_end(block) - from};
     }
 
-    // The last block whose separator is below `key` (or equal to it, if `equal`), or the first block. The first entry
-    // at or above `key` is in this block or at the beginning of the next.
+    // The last block whose separator is < `key` (<= if `equal` is set), or block 0 if there is none. The first entry >=
+    // `key` is either in that block or at the start of the next one.
     std::size_t find(Bytes key, bool equal) const noexcept;
 
     // The last block that begins at or before `address`.
@@ -95,7 +95,7 @@ public:
 
 private:
     static constexpr std::size_t leaf_bytes = 16;
-    static constexpr std::size_t sample = 16; // `upper_` has the head of one block in so many
+    static constexpr std::size_t sample = 16; // upper_ holds the head of every 16th block
 
     std::uint64_t head(std::size_t block) const noexcept {
         return coding::load<std::uint64_t>(leaves_ + block * leaf_bytes);
@@ -173,7 +173,7 @@ inline const char* IndexView::set_prefix(std::size_t prefix_bytes) noexcept {
     return nullptr;
 }
 
-// Searches the blocks from 1 on; returns blocks() if there is none.
+// Skips block 0. Returns blocks() if no head is >= `wanted`.
 inline std::size_t IndexView::first_head_at_or_above(std::uint64_t wanted) const noexcept {
     std::size_t low = 0; // number of samples below `wanted`
     for (std::size_t length = upper_.size(); length > 0;) {
@@ -181,8 +181,8 @@ inline std::size_t IndexView::first_head_at_or_above(std::uint64_t wanted) const
         low += upper_[low + half] < wanted ? length - half : 0;
         length = half;
     }
-    // Counts instead of searching, so that no branch depends on memory: then the cache misses of seeks in several runs
-    // overlap.
+    // Count instead of searching, so that no branch depends on a load. This lets the cache misses of seeks in different
+    // runs overlap.
     const std::size_t first = std::max<std::size_t>(low * sample, 1);
     const std::size_t last = std::min(blocks_, (low + 1) * sample);
     std::size_t block = first;
@@ -198,7 +198,7 @@ inline std::size_t IndexView::find(Bytes key, bool equal) const noexcept {
     std::size_t low = first_head_at_or_above(wanted);
     if (low == blocks_ || head(low) != wanted) return low - 1;
     std::size_t high = wanted == ~std::uint64_t{0} ? blocks_ : first_head_at_or_above(wanted + 1);
-    while (low < high) { // finds the first separator above `key`, or at it if not `equal`
+    while (low < high) { // find the first separator > `key` (>= if `equal` is false)
         const std::size_t middle = (low + high) / 2;
         const int order = separator(middle).compare(key);
         if (order < 0 || (equal && order == 0))
@@ -209,8 +209,8 @@ inline std::size_t IndexView::find(Bytes key, bool equal) const noexcept {
     return low - 1;
 }
 
-// Blocks have similar sizes: so it estimates the position, looks around it in steps that double, and ends with a binary
-// search. That reads few places, each of which is a cache miss.
+// Blocks are similar in size, so this interpolates a starting position, gallops outward from it, and finishes with a
+// binary search. That keeps the number of probes low, which matters because each one is a cache miss.
 inline std::size_t IndexView::block_at(std::uint64_t address) const noexcept {
     const std::uint64_t last = this->address(blocks_ - 1);
     if (address >= last) return blocks_ - 1;

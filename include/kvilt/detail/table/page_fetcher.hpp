@@ -64,7 +64,8 @@ public:
     }
 
 private:
-    // More than a batch of lookups reports after its last miss, when it reads the entries that it has requested.
+    // Exceeds the number of hits that a batched lookup reports after its last miss, while reading the entries it
+    // requested.
     static constexpr unsigned hits_until_warm = 64;
     // An access is also slow if the thread was preempted, so the kernel has to confirm a miss soon afterwards.
     static constexpr unsigned hits_after_slow_access = 4;

@@ -1,4 +1,4 @@
-// A cursor over one table file.
+// A cursor over one SSTable.
 #pragma once
 
 #include <kvilt/detail/core/prefetch.hpp>
@@ -8,9 +8,9 @@
 
 namespace kvilt::table_file {
 
-// Reads all versions of all keys, by ascending key and descending sequence. Keeps its block in memory. After an error
-// it is not valid, and status() returns the error, until it is positioned again. The reader must outlive it. For one
-// thread at a time.
+// Yields every version of every key, in ascending key order and newest first within a key. The cursor pins its current
+// block in memory. After an error, valid() is false and status() returns the error until the next seek. The reader must
+// outlive the cursor. Not thread-safe.
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression, reads::ReadsPolicy Reads,
           ThreadsTag Threads>
 class TableReader<Filter, Compression, Reads, Threads>::Cursor {
@@ -18,15 +18,15 @@ public:
     explicit Cursor(const TableReader& reader, reads::CacheUse use = reads::CacheUse::fill) noexcept
         : reader_(&reader), use_(use) {}
 
-    // Moves to the newest version of the first key at or above `key`.
+    // Moves to the newest version of the first key >= `key`.
     void seek(Bytes key) {
         seek_index(key);
         seek_block(key);
         seek_entry(key);
     }
 
-    // seek() in three steps, each of which prefetches what the next one reads. Take each step for several cursors, so
-    // that their cache misses overlap.
+    // seek() split into three steps, each of which prefetches the data for the next. Running each step on several
+    // cursors before starting the next step lets their cache misses overlap.
     void seek_index(Bytes key) {
         number_ = no_position;
         if (!start()) return;
@@ -39,7 +39,7 @@ public:
         if (number_ == no_position || !open_block(number_)) return;
         at_ = block_.guess(key);
         block_.prefetch(std::min(at_, block_.count() - 1));
-        valid_ = true; // so far
+        valid_ = true; // provisional until seek_entry()
     }
     void seek_entry(Bytes key) {
         if (!valid_) return;
@@ -49,7 +49,7 @@ public:
             open_first_entry(number_ + 1);
     }
 
-    // Moves to the oldest version of the last key below `key`.
+    // Moves to the oldest version of the last key < `key`.
     void seek_before(Bytes key) {
         if (!start() || !open_block(block_for(key))) return;
         const std::size_t at = block_.lower_bound(key);
@@ -69,7 +69,7 @@ public:
     void next() {
         prefetch_ahead(prefetch_distance_);
         if (at_ + 1 < block_.count()) [[likely]]
-            position_at(at_ + 1, end_); // entries lie back to back
+            position_at(at_ + 1, end_); // entries are contiguous
         else
             open_next_block(number_ + 1);
     }
@@ -82,8 +82,8 @@ public:
             open_previous_block();
     }
 
-    // Returns the record that next() or previous() will go to if it is in this block, otherwise null. Merge compares it
-    // before the cursor moves. Valid until the cursor moves.
+    // Returns the record that next() or previous() would move to, or null if it is not in this block. Merge uses this
+    // to compare keys before advancing. The record is valid until the cursor moves.
     const Record* peek_next(bool forwards) noexcept {
         const std::size_t there = forwards ? at_ + 1 : at_ - 1;
         if (there >= block_.count()) return nullptr;
@@ -94,14 +94,15 @@ public:
 
     bool valid() const noexcept { return valid_; }
 
-    // Needs valid(). The record is valid until the cursor moves.
+    // Requires valid(). The record is valid until the cursor moves.
     const Record& record() const noexcept { return record_; }
 
     Result<void> status() const { return status_; }
 
 private:
-    // How far ahead to prefetch. Processors do this themselves only up to the end of a page. The distance is at least 1
-    // KiB, and four entries if they are large; as blocks follow one another it also reaches the next blocks in time.
+    // The prefetch distance: 1 KiB or four average entries, whichever is larger. Hardware prefetchers stop at page
+    // boundaries, so the cursor prefetches explicitly. Blocks are contiguous, so this also reaches the next block in
+    // time.
     static std::ptrdiff_t prefetch_distance_of(const BlockView& block) noexcept {
         constexpr std::ptrdiff_t least = 1024;
         return std::max(least, 4 * (block.entries_end() - block.entry_at(0)) / static_cast<int>(block.count()));
@@ -109,7 +110,7 @@ private:
     static constexpr std::size_t no_position = ~std::size_t{0};
     void prefetch_ahead(std::ptrdiff_t distance) const noexcept {
         const auto there = reinterpret_cast<std::uintptr_t>(record_.key.data()) + static_cast<std::uintptr_t>(distance);
-        prefetch_lines(there, 3); // may be beyond the file
+        prefetch_lines(there, 3); // may point past the end of the file
     }
 
     [[gnu::noinline]] void open_next_block(std::size_t number) {
@@ -120,8 +121,8 @@ private:
         read_ahead(number_, number_, false);
         open_last_entry(number_);
     }
-    // Reads ahead for a cursor that moves from block to block, in case the data are not in memory: twice as many blocks
-    // as it has passed, at most 128. `left` is the number of blocks on this side of `here`.
+    // Issues readahead during a sequential scan, in case the data is not in memory. The window is twice the number of
+    // blocks scanned so far, up to 128 blocks. `left` is the number of blocks that remain in the direction of the scan.
     void read_ahead(std::size_t here, std::size_t left, bool forwards) noexcept {
         constexpr std::size_t begins_after = 4;
         constexpr std::size_t blocks_max = 64;
@@ -171,7 +172,7 @@ private:
     void open_first_entry(std::size_t number) {
         valid_ = false;
         if (number >= blocks() || !open_block(number)) return;
-        block_.prefetch(0); // next() did not: the heads of the block before lie in between
+        block_.prefetch(0); // next() fell short, because the previous block's heads lie in between
         position_at(0);
     }
     void open_last_entry(std::size_t number_after) {
@@ -188,7 +189,7 @@ private:
             end_ = read_entry(entry, record_);
         }
         valid_ = end_ != nullptr;
-        if (!valid_) [[unlikely]] // it was valid when its block was checked
+        if (!valid_) [[unlikely]] // the entry was valid when its block was verified
             status_ = reader_->parts_.damaged(reader_->parts_.index.place(number_).offset,
                                               "an entry changed after its block was verified");
     }
@@ -199,15 +200,15 @@ private:
     const TableReader* reader_;
     reads::CacheUse use_;
     Pin pin_{};
-    std::vector<char> copy_{}; // of a mapped block, for CacheUse::bypass
+    std::vector<char> copy_{}; // a copy of the mapped block, for CacheUse::bypass
     BlockView block_{};
     std::ptrdiff_t prefetch_distance_ = 0;
     std::size_t number_ = 0;
-    std::size_t blocks_walked_ = 0; // number of blocks passed in one direction
+    std::size_t blocks_walked_ = 0; // blocks crossed since the last seek
     std::size_t at_ = 0;
-    const char* end_ = nullptr; // of the current entry
+    const char* end_ = nullptr; // the end of the current entry
     Record record_{};
-    std::size_t peeked_at_ = no_position; // the entry that peek_next() has read
+    std::size_t peeked_at_ = no_position; // the index of the entry that peek_next() decoded
     const char* peeked_end_ = nullptr;
     Record peeked_{};
     Result<void> status_{};

@@ -1,4 +1,4 @@
-// Decides which versions of a key a flush or a compaction keeps.
+// Decides which versions of a key survive a flush or compaction.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -11,18 +11,18 @@
 
 namespace kvilt::table {
 
-// Snapshots divide the sequences into stripes: (.., s1], (s1, s2], .. (sn, ..). All readers in one stripe see the same
-// version of a key, the newest one there, so the others are dropped. A tombstone is dropped too if it hides nothing: if
-// no older version is kept, and no older run may have the key. For one thread at a time.
+// Snapshots divide the sequence numbers into stripes: (.., s1], (s1, s2], .. (sn, ..). Only the newest version of a key
+// in each stripe is visible to any reader, so the other versions are dropped. A tombstone is also dropped if it shadows
+// nothing, that is, if no older version is kept and no older run may contain the key. Not thread-safe.
 class Retention {
 public:
-    static constexpr bool expires = false;   // whether records may have deadlines
+    static constexpr bool expires = false;   // whether records can have a TTL
     using Snapshots = std::vector<Sequence>; // ascending
 
     explicit Retention(Snapshots snapshots) : snapshots_(std::move(snapshots)) {}
 
-    // Takes the records of a merge in forward order, and emits those to keep, in order.
-    //   oldest(key) -> bool            whether no older run may have the key; called for tombstones only
+    // Consumes records in merge order and emits the survivors in that order.
+    //   oldest(key) -> bool            true if no older run may contain the key; called only for tombstones
     //   emit(const Record&) -> Result<void>
     template <class Oldest, class Emit>
     Result<void> process(const Record& record, Oldest&& oldest, Emit&& emit) {
@@ -30,13 +30,13 @@ public:
         if (!same_key(record.key)) {
             key_.assign(record.key);
             started_ = true;
-            holding_ = false; // drops a held tombstone: no older version of its key was kept
+            holding_ = false; // drop any held tombstone, since no older version of its key was kept
         } else if (stripe == stripe_) {
             return {};
         }
         stripe_ = stripe;
         if (record.cell.kind == Kind::tombstone && oldest(record.key)) {
-            hold(record); // replaces a newer tombstone that is held: this one hides as much
+            hold(record); // supersedes any newer held tombstone, which is now redundant
             return {};
         }
         if (holding_) {
@@ -46,7 +46,7 @@ public:
         return emit(record);
     }
 
-    // Whether `key` is the key of the last record taken.
+    // Whether `key` equals the key of the last record processed.
     bool same_key(Bytes key) const noexcept { return started_ && key == key_; }
 
 private:

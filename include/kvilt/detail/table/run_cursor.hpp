@@ -1,4 +1,4 @@
-// A cursor over one run: reads its files as one sorted sequence.
+// A cursor that concatenates the SSTables of one sorted run.
 #pragma once
 
 #include <kvilt/detail/table/version.hpp>
@@ -9,12 +9,12 @@
 
 namespace kvilt::table {
 
-// A source for Merge. `files` have disjoint keys and are sorted; they and their readers must outlive the cursor. It has
-// one file open at a time. It may change direction. For one thread at a time.
+// A bidirectional source for Merge, positioned in one file at a time. `files` must be sorted and non-overlapping, and
+// the files and their readers must outlive the cursor. Not thread-safe.
 template <class Reader>
 class RunCursor {
 public:
-    RunCursor() = default; // of a run without files
+    RunCursor() = default; // an empty run
     explicit RunCursor(std::span<const OpenFile<Reader>> files, reads::CacheUse use = reads::CacheUse::fill)
         : files_(files), use_(use) {}
     template <class Tables>
@@ -78,7 +78,8 @@ private:
         return static_cast<std::size_t>(file - files_.data());
     }
 
-    // Opens the file at this index. Beyond either end (-1 wraps around) it closes the cursor and returns false.
+    // Switches to the file at index `place`. If the index is out of range (-1 wraps around), invalidates the cursor and
+    // returns false.
     bool open(std::size_t place) {
         if (place >= files_.size()) {
             cursor_.reset();

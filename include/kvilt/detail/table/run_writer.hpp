@@ -1,4 +1,4 @@
-// Writes the files of one run, for flushes and compactions.
+// Writes the SSTables of one sorted run for a flush, compaction or bulk load.
 #pragma once
 
 #include <kvilt/core/storage/range_tombstones.hpp>
@@ -14,15 +14,15 @@
 
 namespace kvilt::table {
 
-// Answers whether a run older than the outputs may contain a key. Keys must be asked in ascending order. For one thread
-// at a time.
+// Determines whether any run older than the output may contain a key. Keys must be queried in ascending order. Not
+// thread-safe.
 template <class Reader>
 class OlderRuns {
 public:
-    OlderRuns() = default; // there are none that matter, because the outputs have no tombstones
+    OlderRuns() = default; // for outputs without tombstones, where older runs do not matter
 
-    // Considers the files from level `level_from` on. `inputs` are the ascending indexes of the files that the merge
-    // reads and that therefore do not count.
+    // Considers the files at level `level_from` and deeper, except for the compaction's own inputs. `inputs` holds
+    // their indexes in ascending order.
     OlderRuns(const Version<Reader>& version, std::uint32_t level_from, const std::vector<std::size_t>& inputs) {
         std::size_t input = 0;
         for (std::size_t at = 0; at < version.open_files().size(); ++at) {
@@ -41,17 +41,17 @@ public:
     }
 
 private:
-    std::vector<OpenFile<Reader>> files_; // by key; not the version's, which may be freed before the job ends
-    std::size_t next_ = 0;                // the first file that begins above the last key asked for
-    Bytes last_{};                        // the highest key in the files before it
+    std::vector<OpenFile<Reader>> files_; // sorted by key; copied, since the Version may be freed before the job ends
+    std::size_t next_ = 0;                // the first file that starts after the last key queried
+    Bytes last_{};                        // the largest key in the files before next_
 };
 
-// When a RunWriter syncs its files. To wait for the device after each file would take a bulk load more time than to
-// write it. Some of its runs only live until they are merged, and are never synced.
+// When a RunWriter syncs its files. A bulk load defers syncs, because waiting for the device after each file would take
+// longer than writing the file. Its temporary runs exist only to be merged, and are never synced.
 enum class SyncFiles : std::uint8_t { when_finished, later, perhaps_never };
 
-// Splits its records into files of limited size with disjoint keys. If it is destroyed before release() it removes
-// them. For one thread at a time.
+// Splits a stream of records into non-overlapping SSTables of bounded size. Destroying the writer before release_to()
+// deletes the files. Not thread-safe.
 template <class TableDirectory>
 class RunWriter {
 public:
@@ -70,10 +70,11 @@ public:
         for (const OpenFile<Reader>& file : finished_) file.reader->mark_obsolete();
     }
 
-    // For runs that nobody reads soon. The first file still is in the page cache: small runs are read soon, or merged.
+    // Uses direct I/O, for runs that will not be read soon. The first file still goes through the page cache, because a
+    // small run is likely to be read or compacted soon.
     void use_direct_io(table_file::DirectWriter& writer) noexcept { direct_ = &writer; }
 
-    // Takes the records of a merge in forward order, and writes those that some reader can see.
+    // Consumes records in merge order and writes those that are visible to at least one reader.
     Result<void> add(const Record& record) {
         if (erased_ != nullptr && erased_->hides(record.key, record.sequence, sequence_max)) return {};
         if (builder_ && builder_->bytes() >= file_bytes_max_ && !retention_.same_key(record.key))
@@ -83,7 +84,7 @@ public:
             [this](const Record& kept) { return write(kept); });
     }
 
-    // The same for puts that nothing hides and that are the only ones of their keys, which ascend: cheaper.
+    // A cheaper add() for puts with strictly ascending keys that no range tombstone covers.
     Result<void> add_only_version(const Record& record) {
         if constexpr (Retention::expires) {
             return add(record);
@@ -93,10 +94,10 @@ public:
         }
     }
 
-    // Completes the current file, if there is one, and syncs it. The caller syncs the directory.
+    // Completes the current file, if any, and syncs it as SyncFiles specifies. The caller syncs the directory.
     [[gnu::noinline]] Result<void> finish_file() {
         if (!builder_) return {};
-        finished_.reserve(finished_.size() + 1); // reserve now, so that a finished file cannot get lost
+        finished_.reserve(finished_.size() + 1); // reserve first, so that bad_alloc cannot leak a finished file
         const bool syncs = sync_files_ == SyncFiles::when_finished;
         std::unique_ptr<File> unsynced;
         auto file = builder_->finish(syncs ? nullptr : &unsynced);
@@ -118,22 +119,22 @@ public:
         return syncs ? Result<void>() : keep_unsynced(std::move(unsynced), file->bytes);
     }
 
-    // Completes the current file, and syncs all that were not.
+    // Completes the current file and syncs every unsynced file.
     Result<void> sync_all() {
         KVILT_TRY(finish_file());
         while (!unsynced_.empty()) KVILT_TRY(sync_first());
         return {};
     }
-    // For SyncFiles::perhaps_never: the run will not be released.
+    // Closes the files without syncing them. Only for a SyncFiles::perhaps_never run that will not be released.
     void forget_syncs() noexcept { unsynced_.clear(); }
 
-    // The finished files, in the order of their keys.
+    // The finished files, in key order.
     std::span<const OpenFile<Reader>> files() const noexcept { return finished_; }
 
-    // Adds the files to the edit, and hands them over to the directory, for the version that will contain them.
+    // Adds the files to `edit` and transfers them to the directory, which holds them until a Version includes them.
     void release_to(TableEdit& edit) { release_to(edit, level_, run_); }
 
-    // The same, but the files become part of another run.
+    // Like release_to(edit), but assigns the files to the given level and run.
     void release_to(TableEdit& edit, std::uint32_t level, std::uint64_t run) {
         for (OpenFile<Reader>& file : finished_) {
             file.level = level;
@@ -147,7 +148,7 @@ public:
     }
 
 private:
-    static constexpr std::size_t unsynced_max = 16; // each is an open file
+    static constexpr std::size_t unsynced_max = 16; // each one holds a file descriptor
 
     Result<void> write(const Record& record) {
         if (!builder_) {
@@ -176,13 +177,13 @@ private:
     std::uint64_t run_;
     std::uint64_t file_bytes_max_;
     SyncFiles sync_files_;
-    std::vector<std::unique_ptr<File>> unsynced_{}; // finished, in this order
+    std::vector<std::unique_ptr<File>> unsynced_{}; // finished files, oldest first
     Retention retention_;
     OlderRuns<Reader> older_;
-    RangeTombstonesPtr erased_; // what these hide, no reader sees
+    RangeTombstonesPtr erased_; // range tombstones whose covered records are invisible to every reader
     table_file::DirectWriter* direct_ = nullptr;
     std::optional<Builder> builder_{};
-    typename Builder::FilterBuilder filter_{}; // gives its memory to the next file
+    typename Builder::FilterBuilder filter_{}; // kept so that the next file can reuse its memory
     std::vector<OpenFile<Reader>> finished_{};
 };
 

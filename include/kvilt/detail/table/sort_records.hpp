@@ -1,4 +1,4 @@
-// Sorts the records of a batch by their keys.
+// Sorts a batch of records by key.
 #pragma once
 
 #include <kvilt/core/storage/record.hpp>
@@ -11,11 +11,11 @@
 namespace kvilt::table {
 
 struct SortedRecords {
-    bool in_order;       // already before
-    bool has_two_values; // for one key
+    bool in_order;       // the input was already sorted
+    bool has_two_values; // some key had two different values
 };
 
-// Sorts records, which lie in memory in the order of their writes, and keeps the last one of each key.
+// Sorts the records and keeps only the last write of each key. Their addresses must ascend in write order.
 KVILT_DECL SortedRecords sort_records(std::vector<const LogRecord*>& records);
 
 } // namespace kvilt::table

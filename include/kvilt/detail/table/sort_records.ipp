@@ -9,7 +9,7 @@ KVILT_DECL SortedRecords sort_records(std::vector<const LogRecord*>& records) {
     const auto descends = [](const LogRecord* a, const LogRecord* b) { return a->key() > b->key(); };
     const bool in_order = std::adjacent_find(records.begin(), records.end(), descends) == records.end();
     if (!in_order) {
-        // Mostly the sixteen bytes behind the common prefix decide, and the records need not be read.
+        // The 16 bytes after the common prefix decide most comparisons, which avoids dereferencing the records.
         struct Head {
             std::uint64_t first;
             std::uint64_t second;

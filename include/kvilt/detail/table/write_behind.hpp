@@ -1,4 +1,4 @@
-// Writes a piece of a table file while its caller makes the next one.
+// Writes one chunk of an SSTable in the background while the caller fills the next.
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
@@ -10,12 +10,12 @@
 
 namespace kvilt::table_file {
 
-// For one caller at a time. Its thread begins with the first piece.
+// Supports one caller at a time. The background thread starts on the first write.
 class WriteBehind final : public DirectWriter {
 public:
     explicit WriteBehind(Executor& executor) noexcept : executor_(executor) {}
 
-    // Returns the error of the piece before, if that failed.
+    // Returns the previous chunk's error, if that write failed.
     KVILT_DECL Result<void> write(File& file, std::uint64_t offset, std::vector<Page>& pages,
                                   std::size_t count) override;
 
@@ -24,19 +24,19 @@ public:
     KVILT_DECL void discard() noexcept override;
 
 private:
-    // The worker may not have begun.
+    // Returns the result of the last write, first performing it on this thread if the worker has not yet done so.
     KVILT_DECL Result<void> finish();
-    // If this throws, the next call tries again.
+    // If this throws, the chunk stays pending and the next call retries it.
     KVILT_DECL void write_piece();
 
     Executor& executor_;
-    std::mutex mutex_{};   // guards what follows
-    File* file_ = nullptr; // null if no piece waits
+    std::mutex mutex_{};   // guards the fields below
+    File* file_ = nullptr; // null if no chunk is pending
     std::uint64_t offset_ = 0;
     std::vector<Page> pages_{};
     std::size_t count_ = 0;
-    Result<void> written_{};           // the last piece
-    std::unique_ptr<Worker> worker_{}; // the last member: its thread uses the others
+    Result<void> written_{};           // the result of the last write
+    std::unique_ptr<Worker> worker_{}; // declared last, because its thread uses the other fields
 };
 
 } // namespace kvilt::table_file

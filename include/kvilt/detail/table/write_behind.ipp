@@ -13,7 +13,7 @@ KVILT_DECL Result<void> WriteBehind::write(File& file, std::uint64_t offset, std
             write_piece();
         });
     {
-        const std::lock_guard lock(mutex_); // held while the worker writes
+        const std::lock_guard lock(mutex_); // blocks while the worker is writing
         KVILT_TRY(finish());
         std::swap(pages, pages_);
         file_ = &file;

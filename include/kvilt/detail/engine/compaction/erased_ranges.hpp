@@ -1,4 +1,4 @@
-// The range tombstones of an engine with tables, as its maintenance sees them.
+// Tracks range tombstones for flushes and compactions.
 // docs/decisions/0034-a-range-is-erased-by-one-record.md
 #pragma once
 
@@ -12,8 +12,8 @@
 
 namespace kvilt::engine {
 
-// Makes programs refuse the store that do not know range tombstones. Call it before the first one is written; it is
-// durable when the call returns.
+// Marks the manifest so that builds without range tombstone support refuse to open the store. Must be called before the
+// first range tombstone is written. The mark is durable on return.
 template <class P>
     requires P::on_disk
 Result<void> begin_range_tombstones(State<P>& state) {
@@ -29,21 +29,21 @@ Result<void> begin_range_tombstones(State<P>& state) {
     return {};
 }
 
-// A tombstone is in the log with the records of its memtable, and in the manifest when these are flushed. It leaves
-// manifest and view when it hides no record any more.
+// A range tombstone starts out in the WAL with the other records of its memtable, and moves to the manifest when that
+// memtable is flushed. It is removed from the manifest and the SuperVersion once it no longer covers any record.
 template <class P>
     requires P::tables
 class ErasedRanges {
 public:
     explicit ErasedRanges(State<P>& state) : state_(state) {}
 
-    // The tombstones up to a sequence that a flush adds to the manifest.
+    // The tombstones up to `sequence` that are not in the manifest yet. A flush adds them.
     std::vector<RangeTombstone> committed_until(Sequence sequence) const KVILT_REQUIRES(maintainer_lock) {
         // some() calls the lambda before it returns, so the lock is held.
         return some(of_view(), [&](Sequence one) KVILT_UNCHECKED { return one <= sequence && !is_in_manifest(one); });
     }
 
-    // The tombstones up to a sequence whose hidden records no reader sees, neither now nor later.
+    // The tombstones up to `sequence` whose covered records are invisible to all current and future readers.
     RangeTombstonesPtr hiding_until(Sequence sequence) const {
         const RangeTombstonesPtr all = of_view();
         if (all == nullptr) return nullptr;
@@ -51,28 +51,29 @@ public:
         return all->newest() <= until ? all : set_of(some(all, [&](Sequence one) { return one <= until; }));
     }
 
-    // The same for compactions. What a tombstone hides may be dropped only when the manifest has the tombstone: a power
-    // loss may take it from the log.
+    // hiding_until() for compactions. A compaction may drop covered records only once the tombstone is in the manifest,
+    // because a power failure could still lose a tombstone that is only in the WAL.
     RangeTombstonesPtr hiding() const KVILT_REQUIRES(maintainer_lock) {
         const auto& known = state_.manifest().state().range_tombstones;
         return known.empty() ? nullptr : hiding_until(known.back().sequence);
     }
 
-    // Whether tombstones in the active memtable would free more bytes of tables than a flush writes.
+    // Whether flushing the active memtable would free at least as many SSTable bytes, through its range tombstones, as
+    // the flush would write.
     bool flush_frees_space() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         const RangeTombstonesPtr all = of_view();
         if (all == nullptr) return false;
         if (all->newest() > examined_) examine(*all);
         if (waiting_bytes_ == 0) return false;
         const detail::MutexLock lock(state_.writer);
-        if (!state_.active->has_range_tombstones) waiting_bytes_ = 0; // they are being flushed
+        if (!state_.active->has_range_tombstones) waiting_bytes_ = 0; // the tombstones are already being flushed
         return waiting_bytes_ != 0 && waiting_bytes_ >= state_.active->log_bytes;
     }
 
-    // There is a new table, in which the tombstones may hide records.
+    // Resets the estimate after an SSTable is added, since the tombstones may cover records in it.
     void examine_again() noexcept KVILT_REQUIRES(maintainer_lock) { examined_ = waiting_bytes_ = 0; }
 
-    // Removes these sequences from a set. If memory runs out they stay, and are found again later.
+    // Removes the tombstones with these sequence numbers from the set. If memory runs out, a later pass removes them.
     static void remove(RangeTombstonesPtr& from, const std::vector<Sequence>& sequences) noexcept {
         KVILT_TRY_BLOCK {
             from = set_of(some(from, [&](Sequence one) { return !contains(sequences, one); }));
@@ -86,7 +87,7 @@ private:
         return state_.current_view().range_tombstones;
     }
 
-    // The tombstones of a set, which may be null, whose sequence is wanted.
+    // The tombstones in `from` whose sequence numbers satisfy `wanted`. `from` may be null.
     template <class Wanted>
     static std::vector<RangeTombstone> some(const RangeTombstonesPtr& from, Wanted wanted) {
         std::vector<RangeTombstone> found;
@@ -107,7 +108,7 @@ private:
         return false;
     }
 
-    // Estimates what the tombstones hide that are newer than those it has seen.
+    // Estimates the bytes covered by range tombstones added since the last call.
     void examine(const RangeTombstones& all) KVILT_REQUIRES(maintainer_lock) {
         for (const RangeTombstone& one : all.elements())
             if (one.sequence > examined_) waiting_bytes_ += state_.tables->hidden_bytes(*state_.tables->current(), one);
@@ -116,7 +117,7 @@ private:
 
     State<P>& state_;
     Sequence examined_ KVILT_GUARDED_BY(maintainer_lock) = 0;
-    // Bytes hidden by unflushed tombstones up to examined_.
+    // Bytes covered by unflushed tombstones with sequence numbers up to examined_.
     std::uint64_t waiting_bytes_ KVILT_GUARDED_BY(maintainer_lock) = 0;
 };
 

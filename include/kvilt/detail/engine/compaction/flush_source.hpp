@@ -1,4 +1,4 @@
-// The records of a frozen memtable as a flush writes them: keys ascending, versions of a key from the newest on.
+// Iterates over a frozen memtable in flush order: ascending by key, and newest first within a key.
 #pragma once
 
 #include <kvilt/detail/core/coding.hpp>
@@ -10,12 +10,13 @@
 
 namespace kvilt::engine {
 
-// The records live in WAL segments, which may be mappings of files, so they may have changed since their commit. A
-// flush gives them new checksums, and must therefore notice that:
-//   1. status() verifies every frame of the memtable. The flush calls it after it has copied the last record, so no
-//      change can slip in between the check and the copy.
-//   2. Until then no length or link of a record is trusted: the walk ends at one that leads out of the segments.
-//   3. No checksum covers the links to older versions. They are followed only if there are snapshots.
+// The records live in WAL segments, which may be memory-mapped files, so they may have been corrupted since they were
+// committed. A flush computes new checksums, so it must detect such corruption or it would make bad data look valid:
+//
+// 1. status() verifies every WAL frame of the memtable. The flush calls it after copying the last record, so corruption
+//    cannot slip in between the check and the copy.
+// 2. Until then, record lengths and links are untrusted. Iteration stops at any that points outside the segments.
+// 3. No checksum covers the links to older versions, so they are followed only if there are snapshots.
 template <class P>
 class FlushSource {
 public:
@@ -42,7 +43,7 @@ public:
         load_head();
     }
 
-    // Costs one pass over the segments of the memtable.
+    // Makes one full pass over the memtable's WAL segments.
     Result<void> status() const {
         if constexpr (P::durable)
             for (const SegmentNumber number : memtable_->segments) KVILT_TRY(state_->log->verify_frames({number, 0}));
@@ -58,7 +59,7 @@ private:
         std::uint64_t second;
         const LogRecord* record;
     };
-    // Takes the place of a cursor for an unordered index.
+    // Stands in for a cursor when the index is unordered.
     struct SortedHeads {
         std::vector<Head> all{};
         std::size_t at = 0;
@@ -85,7 +86,7 @@ private:
             return {};
     }
 
-    // Mostly the first sixteen bytes of the keys decide.
+    // The first 16 bytes of the keys decide most comparisons.
     void sort_heads() {
         std::vector<Head>& all = heads_.all;
         all.reserve(memtable_->index.count());
@@ -120,7 +121,7 @@ private:
             const std::size_t left = segment.size() - offset;
             return offset % 8 == 0 && left >= LogRecord::header_bytes && left >= record->bytes();
         }
-        return !P::durable; // without files, the records are in the private memory of the process
+        return !P::durable; // without a WAL on disk, the records are in private process memory
     }
 
     const State<P>* state_;
@@ -129,7 +130,7 @@ private:
     Heads heads_;
     std::vector<Bytes> segments_{};
     const LogRecord* record_ = nullptr;
-    bool lost_ = false; // the walk has ended early
+    bool lost_ = false; // iteration stopped early at a corrupt record or link
 };
 
 } // namespace kvilt::engine

@@ -1,4 +1,4 @@
-// Makes a run part of the store that was written beside it: the last step of a bulk load.
+// The last step of a bulk load: ingests a separately written sorted run into the store.
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
@@ -18,7 +18,7 @@
 
 namespace kvilt::engine {
 
-// Errc::exists: a key begins with one of these prefixes, which are those of tables with indexes.
+// Returns Errc::exists if any key starts with one of `prefixes`, which identify the tables that have indexes.
 template <class P>
 Result<void> check_absent(const Engine<P>& engine, std::span<const std::string> prefixes) {
     if constexpr (P::ordered)
@@ -33,19 +33,20 @@ Result<void> check_absent(const Engine<P>& engine, std::span<const std::string> 
     return {};
 }
 
-// For one run: see detail/table/bulk_run.hpp. All of its records appear at one moment, and are newer than all that was
-// written before. Reads look into memtables first, so what these contain must be in tables by then. Nearly all of it is
-// flushed while writers go on. They wait only for the small rest, and for the edit of the manifest.
+// Installs one run (see detail/table/bulk_run.hpp). Its records become visible atomically and are newer than all
+// earlier writes. Reads check memtables before SSTables, so the memtables must be flushed first. Most of their data is
+// flushed while writes continue; writers stall only for the small remainder and for the manifest edit.
 template <class P, class Run>
     requires P::tables
 class RunInstaller {
 public:
-    // No key may begin with one of the `absent` prefixes when the run appears.
+    // The run is installed only if no key in the store starts with one of the `absent` prefixes.
     RunInstaller(Engine<P>& engine, Run& run, std::span<const std::string> absent)
         : state_(engine.state()), engine_(engine), run_(run), absent_(absent) {}
 
-    // Returns false if it has to be tried again, because writers have used the sequences of the run, or written a key
-    // that must be absent. After an error the store is as before. Errc::exists: there is such a key.
+    // Returns false if the caller must retry, because concurrent writers have reached the run's sequence numbers or
+    // written a key that must be absent. Returns Errc::exists if such a key already exists. An error leaves the store
+    // unchanged.
     Result<bool> install() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         KVILT_TRY(state_.health.check_writable());
         {
@@ -73,7 +74,7 @@ public:
 private:
     using Tables = typename TablesOf<P>::type;
 
-    // Whether no commit since has written such a key.
+    // Whether no commit after `seen` has written a key with one of the `absent` prefixes.
     bool still_absent(CommitCursor& seen) const KVILT_REQUIRES(writer_lock) {
         const auto affects = [this](const LogRecord& record) {
             return std::any_of(absent_.begin(), absent_.end(),
@@ -84,7 +85,7 @@ private:
 
     Result<void> flush_most() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         auto& maintainer = engine_.maintenance().maintainer();
-        KVILT_TRY(maintainer.flush_all()); // first: only a few memtables may be frozen at a time
+        KVILT_TRY(maintainer.flush_all()); // flush first, because the number of frozen memtables is limited
         {
             const detail::MutexLock writing(state_.writer);
             KVILT_TRY(engine_.writer().freeze());
@@ -92,11 +93,11 @@ private:
         return maintainer.flush_all();
     }
 
-    // With the writer lock held and no frozen memtable. One edit of the manifest adds the run, and the rest of what is
-    // in memory. One view has both, and a new memtable. If the old one got later writes, a scan that began before could
-    // see these without the run.
+    // Requires that no memtable is frozen. A single manifest edit adds both the run and the flushed active memtable,
+    // and a single SuperVersion publishes them together with a new memtable. If the old memtable accepted later writes,
+    // a scan that started earlier could see those writes but not the run.
     Result<void> install_alone() KVILT_REQUIRES(maintainer_lock, writer_lock) {
-        [[maybe_unused]] TaskTimer<P> timer(state_, Task::load); // the time for which writers wait
+        [[maybe_unused]] TaskTimer<P> timer(state_, Task::load); // measures the write stall
         memtable_ = state_.active;
         KVILT_TRY(state_.log->end_segment());
         TableEdit edit;
@@ -132,29 +133,32 @@ private:
         next->tables_birth_epoch = state_.epochs.now();
         next->active = next->oldest = state_.active = fresh.release();
         state_.publish_view(std::move(next));
-        // Afterwards: whoever reads at this sequence finds the run, and others skip it.
+        // Publish the sequence number last, so that any reader that uses it also finds the run. Older readers skip the
+        // run.
         state_.published.store(run_.sequence_highest(), std::memory_order_seq_cst);
         timer.finish([&] { return bytes; });
         return {};
     }
 
-    // Merges runs if there are too many. Many small loads in a row can add them faster than the worker merges them; and
-    // without a worker, only calls like this one do maintenance. A failure is tried again later.
+    // Compacts on the calling thread if there are too many runs. A series of small loads can add runs faster than the
+    // worker compacts them, and without a worker, maintenance runs only in calls like this. A failed compaction is
+    // retried later.
     void compact() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         constexpr std::size_t runs_max = 16;
         auto& maintainer = engine_.maintenance().maintainer();
         KVILT_TRY_BLOCK {
             for (Result<bool> more = true; more && *more;) {
-                const detail::MutexLock maintaining(state_.maintainer); // between two slices, writers may flush
+                const detail::MutexLock maintaining(
+                    state_.maintainer); // released between slices so that writers can flush
                 if (MaintenanceScheduler<P>::has_worker && maintainer.current().runs() <= runs_max) break;
                 more = maintainer.compact_slice(Maintainer<P>::slice_bytes);
             }
         }
-        KVILT_CATCH(const std::bad_alloc&) {} // as after any other failure
+        KVILT_CATCH(const std::bad_alloc&) {} // retried later, like any other failure
         engine_.maintenance().wake();
     }
 
-    // Frees what the new view no longer has.
+    // Retires the Version, memtable and WAL segments that the new SuperVersion no longer references.
     void retire() {
         state_.epochs.retire_delete(tables_birth_epoch_, const_cast<typename Tables::Version*>(tables_));
         for (const SegmentNumber number : memtable_->segments) state_.retire_segment(number, memtable_->birth_epoch);
@@ -166,12 +170,12 @@ private:
     Engine<P>& engine_;
     Run& run_;
     std::span<const std::string> absent_;
-    MemTableInstance<P>* memtable_ = nullptr; // the last one before the run
+    MemTableInstance<P>* memtable_ = nullptr; // the memtable that was active before the run was installed
     const typename Tables::Version* tables_ = nullptr;
     ReclaimEpoch tables_birth_epoch_ = 0;
 };
 
-// A run whose SSTables are written into the directory of `engine`, but are not part of it until they are installed.
+// Starts a run whose SSTables are written to the engine's directory but stay invisible until they are installed.
 template <class Run, class P>
 std::unique_ptr<Run> begin_run(Engine<P>& engine, bool direct_io) {
     return std::make_unique<Run>(*engine.state().tables, direct_io);
