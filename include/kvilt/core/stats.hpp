@@ -40,7 +40,7 @@ struct Stats {
     std::uint64_t table_tombstones = 0;
     /// An estimate of the bytes that compaction must rewrite to catch up.
     std::uint64_t compaction_debt_bytes = 0;
-    /// The memory used by the block cache.
+    /// The memory used by the block cache, including the filters and indexes of the SSTables.
     std::uint64_t cache_bytes = 0;
     /// The number of block reads served from the block cache.
     std::uint64_t cache_hits = 0;

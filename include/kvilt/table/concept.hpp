@@ -74,7 +74,7 @@ struct TableStats {
     std::uint64_t bytes = 0;        ///< The total size of the files in bytes.
     std::uint64_t entries = 0;      ///< The number of records, including tombstones and old versions.
     std::uint64_t tombstones = 0;   ///< The number of tombstones.
-    std::uint64_t cache_bytes = 0;  ///< The memory used by the block cache, in bytes.
+    std::uint64_t cache_bytes = 0;  ///< The memory used by the block cache, filters and indexes, in bytes.
     std::uint64_t cache_hits = 0;   ///< The number of block reads served from the cache.
     std::uint64_t cache_misses = 0; ///< The number of block reads that missed the cache.
 };

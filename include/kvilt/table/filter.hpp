@@ -48,6 +48,15 @@ struct BuiltFilter {
 ///   `locates` is false.
 /// - `bool find(std::uint64_t hash, Visit visit) const` calls `visit` with each candidate address until `visit` returns
 ///   true, and returns false if the key is not in the file. It is required if `locates` is true.
+///
+/// A policy may also define `PagedView`, which lets reads::Cached read the filter piece by piece when it does not fit
+/// in the cache's budget. Without it, the whole filter stays in memory. A *line* is 64 bytes of the filter.
+///
+/// - `static std::optional<PagedView> open(Kind, std::size_t bytes, const char* last_line)` is like `View::open`, but
+///   receives only the filter's size and its last line, which does not outlive the call.
+/// - `bool may_contain(std::uint64_t hash, ReadLine read_line) const` returns false only if the key is definitely
+///   absent. `read_line(n)` returns line `n`, which must lie within the filter and is valid until the next call. If it
+///   returns null, the read has failed: `may_contain` must return at once, and its result is ignored.
 template <class F>
 concept FilterPolicy = requires(typename F::Builder& builder, const typename F::View& view, std::uint64_t hash) {
     { F::name } -> std::convertible_to<std::string_view>;

@@ -43,6 +43,7 @@ struct Bloom {
         static_cast<std::uint32_t>(std::clamp<std::size_t>(bits_per_key * 6 / 10, 1, probes_max));
 
     class View;
+    class PagedView;
 
     /// Builds the filter for one SSTable.
     class Builder {
@@ -75,12 +76,10 @@ struct Bloom {
     public:
         /// Returns a view of `bytes`, or nothing if they are not a valid Bloom filter.
         static std::optional<View> open(Kind kind, Bytes bytes) noexcept {
-            if (kind != Kind::bloom || bytes.size() < 2 * block_bytes || bytes.size() % block_bytes != 0)
-                return std::nullopt;
-            const std::size_t blocks = bytes.size() / block_bytes - 1;
-            const auto stored = coding::load<std::uint32_t>(bytes.data() + blocks * block_bytes);
-            if (stored == 0 || stored > probes_max) return std::nullopt;
-            return View(bytes.data(), blocks, stored);
+            if (bytes.size() < block_bytes) return std::nullopt;
+            const auto paged = PagedView::open(kind, bytes.size(), bytes.data() + bytes.size() - block_bytes);
+            if (!paged) return std::nullopt;
+            return View(bytes.data(), paged->count_, paged->probes_);
         }
 
         /// Prefetches the block for `hash`.
@@ -101,6 +100,7 @@ struct Bloom {
 
     private:
         friend Builder;
+        friend PagedView;
         View(const char* blocks, std::size_t count, std::uint32_t probe_count) noexcept
             : blocks_(blocks), count_(count), probes_(probe_count) {}
 
@@ -113,6 +113,33 @@ struct Bloom {
         }
 
         const char* blocks_;
+        std::size_t count_;
+        std::uint32_t probes_;
+    };
+
+    /// Reads a serialized Bloom filter that is not in memory, one block per lookup.
+    class PagedView {
+    public:
+        /// Returns a view of a filter of `bytes` bytes that ends with `last_line`, or nothing if it is not a valid
+        /// Bloom filter.
+        static std::optional<PagedView> open(Kind kind, std::size_t bytes, const char* last_line) noexcept {
+            if (kind != Kind::bloom || bytes < 2 * block_bytes || bytes % block_bytes != 0) return std::nullopt;
+            const auto stored = coding::load<std::uint32_t>(last_line);
+            if (stored == 0 || stored > probes_max) return std::nullopt;
+            return PagedView(bytes / block_bytes - 1, stored);
+        }
+
+        /// Returns false if the key with this hash is definitely not in the file. See FilterPolicy for `read_line`.
+        template <class ReadLine>
+        bool may_contain(std::uint64_t hash, ReadLine read_line) const {
+            const char* const block = read_line(View::block_of(hash, count_));
+            return block == nullptr || View(block, 1, probes_).may_contain(hash);
+        }
+
+    private:
+        friend View;
+        PagedView(std::size_t count, std::uint32_t probe_count) noexcept : count_(count), probes_(probe_count) {}
+
         std::size_t count_;
         std::uint32_t probes_;
     };

@@ -179,6 +179,42 @@ struct Locator {
         std::size_t count_;
         bool wide_;
     };
+
+    /// Reads a serialized locator that is not in memory, one bucket at a time.
+    class PagedView {
+    public:
+        /// Returns a view of a filter of `bytes` bytes, or nothing if it is not a valid locator.
+        static std::optional<PagedView> open(Kind kind, std::size_t bytes, const char*) noexcept {
+            if ((kind != Kind::locator && kind != Kind::locator_wide) || bytes == 0 || bytes % bucket_bytes != 0)
+                return std::nullopt;
+            return PagedView(bytes / bucket_bytes, kind == Kind::locator_wide);
+        }
+
+        /// Returns false if no fingerprint matches `hash`. See FilterPolicy for `read_line`.
+        template <class ReadLine>
+        bool may_contain(std::uint64_t hash, ReadLine read_line) const {
+            return wide_ ? search<detail::WideBucket>(hash, read_line) : search<detail::NarrowBucket>(hash, read_line);
+        }
+
+    private:
+        PagedView(std::size_t count, bool wide) noexcept : count_(count), wide_(wide) {}
+
+        template <class Bucket, class ReadLine>
+        bool search(std::uint64_t hash, ReadLine& read_line) const {
+            const auto any = [](std::uint64_t) { return true; };
+            std::size_t at = detail::bucket_of(hash, count_);
+            for (std::size_t looked = 0; looked < count_; ++looked) {
+                const char* const bucket = read_line(at);
+                if (bucket == nullptr || Bucket::find(bucket, static_cast<std::uint16_t>(hash), any)) return true;
+                if (bucket[Bucket::overflow_at] == 0) return false;
+                at = at + 1 == count_ ? 0 : at + 1;
+            }
+            return false;
+        }
+
+        std::size_t count_;
+        bool wide_;
+    };
 };
 
 } // namespace kvilt::filter

@@ -25,8 +25,11 @@ struct Options {
     /// read more data.
     std::size_t block_bytes = 0;
 
-    /// The capacity of the block cache in bytes, at least 64 KiB. A larger cache trades memory for fewer disk reads and
-    /// less decompression. Only reads::Cached uses this option.
+    /// The memory budget for SSTable blocks, filters and indexes in bytes, at least 64 KiB. A larger budget trades
+    /// memory for fewer disk reads and less decompression. Only reads::Cached uses this option.
+    ///
+    /// Filters that do not fit in half of the budget are read in pages, like blocks. Indexes (about 1% of the data)
+    /// always stay in memory, so a budget that is too small for them is exceeded; Stats::cache_bytes shows this.
     std::size_t cache_bytes_max = 64_MiB;
 
     /// How often to consider a read-triggered compaction, as a number of lookups, or 0 to disable such compactions.

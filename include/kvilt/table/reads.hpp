@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
-#include <kvilt/detail/table/block_cache.hpp>
+#include <kvilt/detail/table/cache/block_cache.hpp>
 #include <kvilt/table/reads_cached.hpp>
 #include <kvilt/table/reads_mapped.hpp>
 
@@ -40,8 +40,9 @@ struct Mapped {
 
 /// Reads SSTable blocks with system calls and keeps them, verified and decompressed, in a block cache.
 ///
-/// table::Options::cache_bytes_max sets the capacity. The cache uses SIEVE eviction, so a scan does not displace
-/// frequently read blocks. This policy supports compression, and it reports a failed disk read as `Errc::io`.
+/// table::Options::cache_bytes_max limits the memory for blocks, filters and indexes together. The cache uses SIEVE
+/// eviction, so a scan does not displace frequently read blocks. This policy supports compression, and it reports a
+/// failed disk read as `Errc::io`.
 struct Cached {
     /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "reads::Cached";

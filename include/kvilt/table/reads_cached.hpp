@@ -1,7 +1,7 @@
 // The block reader behind reads::Cached.
 #pragma once
 
-#include <kvilt/detail/table/block_cache.hpp>
+#include <kvilt/detail/table/cache/block_cache.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
 
 #include <memory>
@@ -21,6 +21,17 @@ public:
 
     explicit CachedBlocks(std::shared_ptr<Cache> cache) noexcept : cache_(std::move(cache)) {}
 
+    Cache& cache() const noexcept { return *cache_; }
+
+    // Memory that is aligned as filters require.
+    struct Free {
+        void operator()(char* bytes) const noexcept { ::operator delete(bytes, std::align_val_t{filter_alignment}); }
+    };
+    using Buffer = std::unique_ptr<char, Free>;
+    static Buffer allocate(std::size_t bytes) {
+        return Buffer(static_cast<char*>(::operator new(bytes, std::align_val_t{filter_alignment})));
+    }
+
     Result<std::uint64_t> open(const TableContext& context, const std::string& path) {
         KVILT_TRY_ASSIGN(file, context.environment.files->open(path, OpenMode::read));
         file_ = std::move(file);
@@ -33,7 +44,7 @@ public:
     // this object is destroyed.
     Result<Bytes> tail(const std::string& path, std::uint64_t offset) {
         const auto bytes = static_cast<std::size_t>(file_bytes_ - offset);
-        tail_.reset(static_cast<char*>(::operator new(bytes, std::align_val_t{filter_alignment})));
+        tail_ = allocate(bytes);
         KVILT_TRY(read(path, offset, tail_.get(), bytes));
         return Bytes(tail_.get(), bytes);
     }
@@ -94,11 +105,7 @@ public:
         return view;
     }
 
-private:
-    struct Free {
-        void operator()(char* bytes) const noexcept { ::operator delete(bytes, std::align_val_t{filter_alignment}); }
-    };
-
+    // Reads exactly `bytes` bytes, bypassing the cache.
     Result<void> read(const std::string& path, std::uint64_t offset, char* to, std::size_t bytes) const {
         KVILT_TRY_ASSIGN(got, file_->read_at(offset, to, bytes));
         if (got != bytes)
@@ -107,10 +114,11 @@ private:
         return {};
     }
 
+private:
     std::shared_ptr<Cache> cache_;
     std::unique_ptr<File> file_;
     std::uint64_t file_bytes_ = 0;
-    std::unique_ptr<char, Free> tail_;
+    Buffer tail_;
 };
 
 } // namespace kvilt::table_file

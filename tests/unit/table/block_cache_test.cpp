@@ -43,6 +43,30 @@ TEST_CASE("a block cache stays within its budget") {
     }
 }
 
+TEST_CASE("reservations displace blocks, but never all of them") {
+    Cache cache(800'000);
+    const auto fill = [&] {
+        for (std::uint64_t i = 0; i < 300; ++i) cache.insert({1, i}, block_of(4096, 'a'), {});
+        return cache.stats().bytes - cache.stats().metadata_bytes;
+    };
+    CHECK(fill() > 790'000);
+    {
+        Cache::Reservation optional = cache.try_reserve(400'000);
+        REQUIRE(optional);
+        CHECK_FALSE(cache.try_reserve(1));
+        CHECK(cache.stats().metadata_bytes == 0);
+        optional.charge();
+        CHECK(cache.stats().metadata_bytes == 400'000);
+        CHECK(cache.stats().bytes <= 800'000);
+        Cache::Reservation mandatory = cache.reserve(500'000);
+        mandatory.charge();
+        CHECK(cache.stats().bytes <= 1'000'000);
+        CHECK(fill() > 90'000);
+    }
+    CHECK(cache.can_reserve(400'000));
+    CHECK(fill() > 790'000);
+}
+
 TEST_CASE("a scan does not evict blocks that are read often") {
     Cache cache(1'000'000);
     for (std::uint64_t i = 0; i < 50; ++i) cache.insert({1, i}, block_of(4096, 'h'), {});
@@ -92,7 +116,7 @@ TEST_CASE("reads through a small cache are correct and a large cache reads nothi
             }
             if (pass == 0) misses_once = cache->stats().misses;
         }
-        CHECK(cache->stats().bytes <= budget);
+        CHECK(cache->stats().bytes <= std::max<std::uint64_t>(budget, cache->stats().metadata_bytes + budget / 8));
         CHECK((cache->stats().misses == misses_once) == (budget == 4'000'000));
     }
 }
@@ -109,7 +133,7 @@ TEST_CASE("a cursor that bypasses the cache adds nothing to it") {
     std::size_t at = 0;
     for (cursor.seek_first(); cursor.valid(); cursor.next()) REQUIRE(same(cursor.record(), records[at++]));
     CHECK(at == records.size());
-    CHECK(cache->stats().bytes == 0);
+    CHECK(cache->stats().bytes == cache->stats().metadata_bytes);
 }
 
 TEST_CASE_TEMPLATE("many threads can read one file", R, reads::Mapped, reads::Cached) {

@@ -55,10 +55,26 @@ struct FileParts {
         return tail.substr(footer.filter_offset() - from, footer.filter_bytes);
     }
 
+    // Like load(), for a caller that verifies the filter itself.
+    template <class Blocks>
+    Result<void> load_index(const TableFile& file, Blocks& blocks) {
+        KVILT_TRY_ASSIGN(tail, blocks.tail(path, footer.index_offset()));
+        KVILT_TRY(check_index(tail, footer.index_offset()));
+        return check_properties(tail.substr(footer.index_bytes, footer.properties_bytes), file);
+    }
+
     // Verifies the checksums of filter, index and properties, and opens the index. `tail` is the file from `from` on.
     KVILT_DECL Result<void> check_sections(Bytes tail, std::uint64_t from);
 
+    // Checks the padding before the filter, which must lie within `bytes`. They start at offset `from` of the file.
+    KVILT_DECL Result<void> check_padding(Bytes bytes, std::uint64_t from) const;
+
+    // Compares the checksum that was computed over the filter with the footer.
+    KVILT_DECL Result<void> check_filter(std::uint64_t checksum) const;
+
 private:
+    KVILT_DECL Result<void> check_index(Bytes tail, std::uint64_t from);
+
     KVILT_DECL Result<void> check_footer(const TableContext& context, const TableFile& file, bool readable) const;
 
     KVILT_DECL Result<void> check_properties(Bytes properties_bytes, const TableFile& file) const;

@@ -26,14 +26,27 @@ KVILT_DECL Result<BlockTrailer> FileParts::check_stored(std::size_t block, Bytes
 }
 
 KVILT_DECL Result<void> FileParts::check_sections(Bytes tail, std::uint64_t from) {
+    KVILT_TRY(check_padding(tail, from));
+    const Bytes filter_bytes = tail.substr(footer.filter_offset() - from, footer.filter_bytes);
+    KVILT_TRY(check_filter(checksum64(filter_bytes, footer.seed(footer.filter_offset()))));
+    return check_index(tail, from);
+}
+
+KVILT_DECL Result<void> FileParts::check_padding(Bytes bytes, std::uint64_t from) const {
+    if (zeros(bytes.substr(footer.data_bytes - from, footer.filter_offset() - footer.data_bytes))) return {};
+    return damaged("the padding before the filter is not zero");
+}
+
+KVILT_DECL Result<void> FileParts::check_filter(std::uint64_t checksum) const {
+    if (checksum == footer.filter_checksum) return {};
+    return damaged(footer.filter_offset(), "the filter's checksum does not match");
+}
+
+KVILT_DECL Result<void> FileParts::check_index(Bytes tail, std::uint64_t from) {
     const auto part = [&](std::uint64_t offset, std::uint64_t length) { return tail.substr(offset - from, length); };
     const auto matches = [&](std::uint64_t offset, std::uint64_t length, std::uint64_t checksum) {
         return checksum64(part(offset, length), footer.seed(offset)) == checksum;
     };
-    if (!zeros(part(footer.data_bytes, footer.filter_offset() - footer.data_bytes)))
-        return damaged("the padding before the filter is not zero");
-    if (!matches(footer.filter_offset(), footer.filter_bytes, footer.filter_checksum))
-        return damaged(footer.filter_offset(), "the filter's checksum does not match");
     if (!matches(footer.index_offset(), footer.index_bytes, footer.index_checksum))
         return damaged(footer.index_offset(), "the index's checksum does not match");
     if (!matches(footer.properties_offset(), footer.properties_bytes, footer.properties_checksum))

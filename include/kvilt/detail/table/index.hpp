@@ -141,6 +141,7 @@ inline const char* IndexView::open(Bytes bytes, std::uint64_t data_bytes, bool w
         if (separator_end(i) < from || separator_end(i) > separators) return sizes;
     if (from != separators || !separator(0).empty()) return sizes;
     if (const char* defect = set_prefix(prefix)) return defect;
+    upper_.clear();
     upper_.reserve(blocks_ / sample + 1);
     for (std::size_t i = sample; i < blocks_; i += sample) upper_.push_back(head(i));
     return nullptr;

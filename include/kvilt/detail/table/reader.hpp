@@ -2,6 +2,7 @@
 // docs/formats/table.md
 #pragma once
 
+#include <kvilt/detail/table/cache/cached_metadata.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
 #include <kvilt/table/reads.hpp>
 
@@ -21,6 +22,8 @@ template <filter::FilterPolicy Filter, compression::CompressionPolicy Compressio
 class TableReader {
     using Blocks = typename Reads::template Blocks<Compression, Threads>;
     using BlockView = table_file::BlockView;
+    using Metadata = std::conditional_t<Reads::mapped, MappedMetadata, CachedMetadata<Filter, Blocks>>;
+    static constexpr bool can_page_filter = !Reads::mapped && requires { typename Filter::PagedView; };
 
 public:
     using Cache = typename Reads::template Cache<Threads>;
@@ -39,6 +42,7 @@ public:
                                                      std::shared_ptr<Cache> cache) {
         std::shared_ptr<TableReader> reader(new TableReader(context, file, std::move(cache)));
         KVILT_TRY(reader->parts_.open(context, file, compression::reads<Compression>, reader->blocks_));
+        if constexpr (!Reads::mapped) reader->metadata_.reserve_index(reader->parts_, reader->blocks_);
         return reader;
     }
     TableReader(const TableReader&) = delete;
@@ -58,6 +62,8 @@ public:
     // Finds the newest version of `key` at or below `at`, which may be a tombstone. `hash` is hash_key(key).
     Result<bool> find(Bytes key, std::uint64_t hash, Sequence at, Found& found) const {
         KVILT_TRY(load());
+        if constexpr (can_page_filter)
+            if (metadata_.paged()) return find_paged(key, hash, at, found);
         if constexpr (Filter::locates) {
             if (filter_) return find_located(key, hash, at, found);
         } else {
@@ -69,10 +75,10 @@ public:
     // For several look-ups at once. prefetch() prefetches what find() reads first. prefetch_entry(), called some time
     // later, prefetches what find() reads next; it returns whether the key may be in the file.
     void prefetch(std::uint64_t hash) const noexcept {
-        if (loaded_.load(std::memory_order_acquire) && filter_) filter_->prefetch(hash);
+        if (loaded_.load(std::memory_order_acquire) && filter_resident()) filter_->prefetch(hash);
     }
     bool prefetch_entry(std::uint64_t hash) const noexcept {
-        if (!loaded_.load(std::memory_order_acquire) || !filter_) return true;
+        if (!loaded_.load(std::memory_order_acquire) || !filter_resident()) return true;
         if constexpr (Filter::locates)
             return filter_->find(hash, [&](std::uint64_t address) {
                 blocks_.prefetch(parts_, address * entry_unit);
@@ -84,7 +90,7 @@ public:
 
     // Like prefetch() and prefetch_entry(), but these also start reading from the device if the file is not in memory.
     void request_filter(std::uint64_t hash) const noexcept {
-        if (!loaded_.load(std::memory_order_acquire) || !filter_) return;
+        if (!loaded_.load(std::memory_order_acquire) || !filter_resident()) return;
         filter_->prefetch(hash);
         blocks_.request_filter(parts_, hash);
     }
@@ -183,8 +189,13 @@ private:
     [[gnu::noinline]] Result<void> load_now() const {
         const std::lock_guard lock(loading_);
         if (loaded_.load(std::memory_order_relaxed)) return {};
-        KVILT_TRY_ASSIGN(filter_bytes, parts_.load(file_, blocks_));
-        filter_ = Filter::View::open(parts_.footer.filter, filter_bytes);
+        if constexpr (Reads::mapped) {
+            KVILT_TRY_ASSIGN(filter_bytes, parts_.load(file_, blocks_));
+            filter_ = Filter::View::open(parts_.footer.filter, filter_bytes);
+        } else {
+            filter_.reset(); // an earlier attempt may have failed after reading the filter
+            KVILT_TRY(metadata_.load(file_, parts_, blocks_, filter_));
+        }
         KVILT_TRY(blocks_.prepare(parts_));
         loaded_.store(true, std::memory_order_release);
         return {};
@@ -192,16 +203,36 @@ private:
 
     [[gnu::noinline]] bool request_from_device(Bytes key, std::uint64_t hash) const noexcept {
         if constexpr (Filter::locates) {
-            if (filter_)
+            if (filter_resident())
                 return filter_->find(hash, [&](std::uint64_t address) {
                     blocks_.request_entry(parts_, address * entry_unit);
                     return true;
                 });
         } else {
-            if (filter_ && !filter_->may_contain(hash)) return false;
+            if (filter_resident() && !filter_->may_contain(hash)) return false;
         }
         blocks_.request_blocks(parts_, parts_.index.find(key, parts_.footer.single_version), 1);
         return true;
+    }
+
+    // Whether filter_ may be used. The file must be loaded.
+    [[gnu::always_inline]] bool filter_resident() const noexcept {
+        if constexpr (can_page_filter)
+            if (metadata_.paged()) return false;
+        return filter_.has_value();
+    }
+
+    [[gnu::noinline]] Result<bool> find_paged(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
+        requires can_page_filter
+    {
+        if (metadata_.can_promote(parts_, blocks_)) {
+            const std::lock_guard lock(loading_);
+            KVILT_TRY(metadata_.promote(parts_, blocks_, filter_));
+        }
+        Result<bool> hit = metadata_.may_contain(parts_, blocks_, hash);
+        if (hit && *hit) hit = find_by_index(key, at, found);
+        metadata_.count_lookup(hit && *hit);
+        return hit;
     }
 
     Result<bool> find_located(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
@@ -249,6 +280,7 @@ private:
     mutable Blocks blocks_;                               // after open() only load_now() changes this and the next two
     mutable FileParts parts_;                             // open() sets path and footer
     mutable std::optional<typename Filter::View> filter_; // empty if the file has no filter, or one of another kind
+    [[no_unique_address]] mutable Metadata metadata_; // may set filter_ later; destroyed before blocks_ and its cache
     mutable typename Threads::template Atomic<bool> loaded_{false};
     [[no_unique_address]] mutable typename Threads::Mutex loading_{};
     std::atomic<bool> obsolete_{false};

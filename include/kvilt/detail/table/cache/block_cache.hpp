@@ -9,12 +9,14 @@
 #include <atomic>
 #include <memory>
 #include <new>
+#include <utility>
 #include <vector>
 
 namespace kvilt::table_file {
 
 struct BlockCacheStats {
     std::uint64_t bytes = 0;
+    std::uint64_t metadata_bytes = 0; // the part of `bytes` that is charged through reservations
     std::uint64_t hits = 0;
     std::uint64_t misses = 0;
 };
@@ -22,9 +24,14 @@ struct BlockCacheStats {
 // Evicts with SIEVE: blocks queue in the order of their insertion, and a hit only sets the block's bit. To evict, a
 // hand walks from the oldest block to the newest, clears the bits that it finds set, and removes the first block
 // without one. So a scan does not displace blocks that are read often. Sharded; thread-safe under threads::Many.
+//
+// Resident indexes and filters (see cached_metadata.hpp) count against the same budget, through reservations. Optional
+// reservations are granted up to half of the budget. Mandatory ones are always granted, and blocks always get an
+// eighth, so the budget is exceeded only if reservations need more than seven eighths of it.
 template <ThreadsTag Threads>
 class BlockCache {
     struct Block;
+    struct Shard;
 
 public:
     struct Key {
@@ -58,12 +65,49 @@ public:
         Block* block_ = nullptr;
     };
 
-    // `bytes_max` limits the blocks in the cache, with their overhead. It does not count evicted blocks that are still
-    // pinned.
+    // A claim on the budget for memory outside the cache, returned on destruction. Must not outlive the cache.
+    class Reservation {
+    public:
+        Reservation() = default;
+        Reservation(Reservation&& other) noexcept
+            : cache_(std::exchange(other.cache_, nullptr)), bytes_(other.bytes_), charged_(other.charged_) {}
+        Reservation& operator=(Reservation other) noexcept {
+            std::swap(cache_, other.cache_);
+            std::swap(bytes_, other.bytes_);
+            std::swap(charged_, other.charged_);
+            return *this;
+        }
+        ~Reservation() {
+            if (cache_ == nullptr) return;
+            cache_->reserved_.fetch_sub(bytes_, std::memory_order_relaxed);
+            if (charged_) cache_->charged_.fetch_sub(bytes_, std::memory_order_relaxed);
+        }
+
+        explicit operator bool() const noexcept { return cache_ != nullptr; }
+
+        // Marks the memory as in use: the statistics report it from now on, and blocks are evicted to make room.
+        void charge() {
+            if (std::exchange(charged_, true)) return;
+            cache_->charged_.fetch_add(bytes_, std::memory_order_relaxed);
+            for (Shard& shard : cache_->shards_) {
+                const std::lock_guard lock(shard.mutex);
+                shard.shrink_to(cache_->shard_capacity());
+            }
+        }
+
+    private:
+        friend BlockCache;
+        Reservation(BlockCache* cache, std::size_t bytes) noexcept : cache_(cache), bytes_(bytes) {}
+        BlockCache* cache_ = nullptr;
+        std::size_t bytes_ = 0;
+        bool charged_ = false;
+    };
+
+    // `bytes_max` limits the blocks in the cache, with their overhead, plus the charged reservations. It does not count
+    // evicted blocks that are still pinned.
     explicit BlockCache(std::size_t bytes_max)
-        : shards_(Threads::many ? std::clamp<std::size_t>(bytes_max / shard_bytes_min, 1, shards_max) : 1) {
-        for (Shard& shard : shards_) shard.bytes_max = bytes_max / shards_.size();
-    }
+        : shards_(Threads::many ? std::clamp<std::size_t>(bytes_max / shard_bytes_min, 1, shards_max) : 1),
+          bytes_max_(bytes_max) {}
     BlockCache(const BlockCache&) = delete;
     BlockCache& operator=(const BlockCache&) = delete;
     ~BlockCache() {
@@ -103,20 +147,40 @@ public:
         block->hash = hash_of(key);
         block->view = view;
         Shard& shard = shard_of(block->hash);
-        if (block->charge() > shard.bytes_max) return pin;
         const std::lock_guard lock(shard.mutex);
+        const std::size_t capacity = shard_capacity();
+        if (block->charge() > capacity) return pin;
         if (Block* const present = shard.find(key, block->hash)) {
             present->references.fetch_add(1, std::memory_order_relaxed);
             return Pin(present);
         }
-        shard.make_room(block->charge());
+        shard.shrink_to(capacity - block->charge());
         shard.add(block);
         block->references.fetch_add(1, std::memory_order_relaxed);
         return pin;
     }
 
+    // Makes a mandatory reservation.
+    Reservation reserve(std::size_t bytes) noexcept {
+        reserved_.fetch_add(bytes, std::memory_order_relaxed);
+        return {this, bytes};
+    }
+
+    // Makes an optional reservation, or returns an empty one if there is no room.
+    Reservation try_reserve(std::size_t bytes) noexcept {
+        std::size_t reserved = reserved_.load(std::memory_order_relaxed);
+        while (fits(reserved + bytes))
+            if (reserved_.compare_exchange_weak(reserved, reserved + bytes, std::memory_order_relaxed))
+                return {this, bytes};
+        return {};
+    }
+    bool can_reserve(std::size_t bytes) const noexcept {
+        return fits(reserved_.load(std::memory_order_relaxed) + bytes);
+    }
+
     BlockCacheStats stats() const {
         BlockCacheStats stats;
+        stats.bytes = stats.metadata_bytes = charged_.load(std::memory_order_relaxed);
         for (const Shard& shard : shards_) {
             const std::lock_guard lock(shard.mutex);
             stats.bytes += shard.bytes;
@@ -129,12 +193,13 @@ public:
 private:
     static constexpr std::size_t shards_max = 16;
     static constexpr std::size_t shard_bytes_min = std::size_t{1} << 20;
+    static constexpr std::size_t block_overhead = 32; // the allocator's header and up to two hash buckets
 
     struct alignas(16) Block {
         explicit Block(std::size_t size) noexcept : bytes(size) {}
 
         char* data() noexcept { return reinterpret_cast<char*>(this + 1); }
-        std::size_t charge() const noexcept { return sizeof(Block) + bytes; }
+        std::size_t charge() const noexcept { return sizeof(Block) + bytes + block_overhead; }
 
         typename Threads::template Atomic<std::uint32_t> references{1};
         bool visited = false; // this and the links are guarded by the shard's mutex
@@ -184,8 +249,8 @@ private:
             release(block);
         }
 
-        void make_room(std::size_t wanted) noexcept {
-            while (bytes + wanted > bytes_max) {
+        void shrink_to(std::size_t limit) noexcept {
+            while (bytes > limit) {
                 if (hand == nullptr) hand = oldest;
                 if (std::exchange(hand->visited, false))
                     hand = hand->newer;
@@ -210,7 +275,6 @@ private:
         Block* hand = nullptr;
         std::size_t count = 0;
         std::size_t bytes = 0;
-        std::size_t bytes_max = 0;
         std::uint64_t hits = 0;
         std::uint64_t misses = 0;
     };
@@ -218,7 +282,16 @@ private:
     static std::uint64_t hash_of(const Key& key) noexcept { return mix(key.file, key.block); }
     Shard& shard_of(std::uint64_t hash) noexcept { return shards_[(hash >> 32) % shards_.size()]; }
 
+    bool fits(std::size_t reserved) const noexcept { return reserved <= bytes_max_ / 2; }
+    std::size_t shard_capacity() const noexcept {
+        const std::size_t charged = std::min(charged_.load(std::memory_order_relaxed), bytes_max_ - bytes_max_ / 8);
+        return (bytes_max_ - charged) / shards_.size();
+    }
+
     std::vector<Shard> shards_; // never resized
+    std::size_t bytes_max_;
+    std::atomic<std::size_t> reserved_{0}; // by all reservations
+    std::atomic<std::size_t> charged_{0};  // by the reservations that are in use
 };
 
 } // namespace kvilt::table_file
