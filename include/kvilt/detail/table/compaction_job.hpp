@@ -1,4 +1,4 @@
-// A compaction, done in steps.
+// A compaction that runs in bounded steps.
 #pragma once
 
 #include <kvilt/detail/core/merge.hpp>
@@ -15,16 +15,19 @@
 
 namespace kvilt::table {
 
-// Merges input files that overlap one another. A file that overlaps none only changes its level and is not rewritten.
-// Readers and flushes continue meanwhile. The directory must outlive the job. One call at a time.
+// Merges the input files that overlap. A file that overlaps no other input is normally moved to the output level
+// without being rewritten (a trivial move). Reads and flushes continue while the job runs. The directory must outlive
+// the job. Not thread-safe.
 //
-// A job that merges into an existing run is incremental: it works through that run in *pieces* of about two files, and
-// the caller may replace each piece by its outputs at once, instead of keeping both until the end.
-//   1. An output file ends where a piece ends, so installed outputs never overlap the run's remaining files.
-//   2. Inputs from newer runs stay until the final edit. They shadow every record that the outputs took from them, and
-//      still hold the tombstones that the outputs dropped. So reads see the same data after every piece, and a job may
-//      be abandoned, or the process may crash, at any point.
-//   3. Meanwhile a record may be in two runs. Merges order records by sequence, and Retention drops the second copy.
+// A job that merges into an existing run is incremental. It works through that run in *pieces* of about two files, and
+// the caller may replace each piece with its outputs right away instead of keeping both on disk until the end.
+//
+// 1. An output file ends where a piece ends, so installed outputs never overlap the run's remaining files.
+// 2. Inputs from newer runs stay until the final edit. They shadow every record that the outputs took from them, and
+//    still hold the tombstones that the outputs dropped. Reads therefore see the same data after every piece, and it is
+//    safe to abandon the job or to crash at any point.
+// 3. Until the final edit, a record may exist in two runs. Merges order records by sequence number, and Retention drops
+//    the duplicate.
 template <class TableDirectory>
 class CompactionJob {
 public:
@@ -41,9 +44,9 @@ public:
         group_inputs(version, plan, snapshots, erased.get());
     }
 
-    // Reads and writes about `bytes_budget` bytes; a sync at the end of each file comes on top. Returns true when the
-    // outputs are complete and durable. After an error the job can only be destroyed, which removes the outputs
-    // that were not taken.
+    // Processes about `bytes_budget` bytes of records, and syncs each file that it completes. Returns true once the
+    // outputs are complete and durable. After an error the job must be destroyed, which deletes any outputs that
+    // take_finished() has not returned.
     [[gnu::noinline]] Result<bool> step(std::size_t bytes_budget) {
         if (failed_)
             return failure(Errc::closed, "compact SSTables", "this compaction job has already failed: plan a new one");
@@ -54,8 +57,8 @@ public:
         return result;
     }
 
-    // If the last step ended a piece, returns an edit that replaces the pieces finished so far by their outputs, which
-    // are durable. Otherwise the edit is empty. The caller must apply the edit or destroy the job.
+    // If the last step completed a piece, returns an edit that replaces the finished pieces with their durable outputs.
+    // Otherwise returns an empty edit. The caller must apply the edit or destroy the job.
     [[gnu::noinline]] Result<TableEdit> take_finished() {
         TableEdit finished;
         if (!std::exchange(at_piece_end_, false)) return finished;
@@ -67,20 +70,20 @@ public:
         return finished;
     }
 
-    // Call these when the job is done. The edit omits everything that take_finished() has returned.
+    // The results of the finished job. The edit omits everything that take_finished() has already returned.
     TableEdit edit() const { return edit_; }
     std::uint64_t bytes_written() const noexcept { return bytes_taken_ + edit_.bytes_written(); }
-    std::uint64_t run() const noexcept { return run_; } // of the outputs
+    std::uint64_t run() const noexcept { return run_; } // the output run
 
 private:
     using Merge = kvilt::detail::Merge<RunCursor<Reader>>;
 
-    // Input files that overlap one another, in the order of their keys; most often only one.
+    // A range of overlapping files within the sorted inputs. Most sets contain a single file.
     struct OverlapSet {
         std::size_t begin;
         std::size_t end;
-        Bytes key_last; // the last key of all
-        bool small;     // a single file, which would fit into a larger one
+        Bytes key_last; // the largest key in the set
+        bool small;     // a single file under a quarter of the maximum file size
         bool merge;
     };
 
@@ -123,8 +126,7 @@ private:
         }
     }
 
-    // Whether the output run has a file between the two keys that is not an input. An output file must not span such a
-    // file.
+    // Whether the output run has a non-input file between the two keys. An output file must not span such a file.
     bool target_file_between(const Version<Reader>& version, Bytes above, Bytes below) const {
         for (std::size_t run = 0; run < version.runs(); ++run) {
             if (version.bounds(run).level != level_ || version.bounds(run).run != run_) continue;
@@ -134,7 +136,7 @@ private:
         return false;
     }
 
-    // Merges four or more small files in a row, so that a run does not end up as many small files.
+    // Marks four or more consecutive small files for merging, so that a run does not fragment into many small files.
     static void merge_small_files(std::vector<OverlapSet>& overlap_sets) {
         for (std::size_t begin = 0, end = 0; begin < overlap_sets.size(); begin = end + 1) {
             end = begin;
@@ -144,8 +146,7 @@ private:
         }
     }
 
-    // Whether to rewrite a file that overlaps no other: if that removes versions or tombstones, or if the file is
-    // small.
+    // A file that overlaps no other input is worth rewriting only if it is small or has versions or tombstones to drop.
     bool worth_rewriting(const Reader& reader, [[maybe_unused]] const Snapshots& snapshots,
                          const RangeTombstones* erased) const {
         const TableFile& file = reader.file();
@@ -177,7 +178,7 @@ private:
     bool is_full(const Piece& piece) const noexcept { return piece.bytes >= file_bytes_max_ + file_bytes_max_ / 2; }
 
     Result<bool> work(std::size_t bytes_budget) {
-        constexpr std::size_t record_bytes = 16; // estimated size of a record without key, stamp and value
+        constexpr std::size_t record_bytes = 16; // estimated overhead per record
         for (std::size_t spent = 0; spent < bytes_budget;) {
             if (!merge_.valid()) { // at the end of a group, or before the first one
                 KVILT_TRY(merge_.status());
@@ -207,7 +208,7 @@ private:
         return true;
     }
 
-    // Closes the files of the piece, so that they can be deleted, and continues the merge at `next_key` without them.
+    // Closes the piece's files so that they can be deleted, and resumes the merge at `next_key` without them.
     [[gnu::noinline]] Result<void> end_piece(const std::string& next_key) {
         KVILT_TRY(writer_.finish_file());
         const Piece& piece = pieces_[next_piece_++];
@@ -226,7 +227,7 @@ private:
         for (std::size_t run = 0, next = 0; run < files.size(); run = next) {
             while (next < files.size() && files[next].same_run(files[run])) ++next;
             sources.emplace_back(files.subspan(run, next - run),
-                                 reads::CacheUse::bypass); // keeps others' blocks cached
+                                 reads::CacheUse::bypass); // avoid polluting the block cache
         }
         merge_ = Merge(std::move(sources));
     }
@@ -244,14 +245,15 @@ private:
     std::uint64_t file_bytes_max_;
     RunWriter<TableDirectory> writer_;
     TableEdit edit_{};
-    // The inputs to merge, in groups with ascending key ranges. Also keeps them open if the version is freed.
+    // The inputs to merge, grouped by ascending key range. These references keep the files open if the Version is
+    // freed.
     std::vector<std::vector<OpenFile<Reader>>> groups_{};
     std::size_t next_group_ = 0;
     std::vector<OpenFile<Reader>> merging_{}; // the current group, which merge_ reads
     Merge merge_{{}};
     std::vector<Piece> pieces_{}; // in key order; the last one ends with the job
     std::size_t next_piece_ = 0;
-    std::vector<std::uint64_t> replaced_{}; // the files of the pieces that are finished but not taken
+    std::vector<std::uint64_t> replaced_{}; // files of finished pieces, until take_finished() returns them
     std::uint64_t bytes_taken_ = 0;
     bool at_piece_end_ = false;
     bool done_ = false;

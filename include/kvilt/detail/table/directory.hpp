@@ -1,4 +1,4 @@
-// The table files in a directory: gives them numbers, and creates, opens, links and removes them.
+// Numbers, creates, opens, links and deletes the SSTables in a directory.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -19,7 +19,7 @@
 
 namespace kvilt::table {
 
-// The number in a name that table_name() has made; nothing for any other name.
+// Parses the file number from a name produced by table_name(). Returns nullopt for any other name.
 inline std::optional<std::uint64_t> number_of(Bytes name) {
     constexpr Bytes prefix = "table-";
     constexpr std::uint64_t number_max = std::uint64_t{1} << 56;
@@ -30,8 +30,8 @@ inline std::optional<std::uint64_t> number_of(Bytes name) {
     return number;
 }
 
-// For the maintenance thread only, except what writes and opens files: allocate_number(), create(), open(),
-// open_to_copy(), remove(), sync(), link() and path().
+// Any thread may call allocate_number(), create(), open(), open_to_copy(), remove(), sync(), link() and path(). The
+// other methods are reserved for the thread that runs maintenance.
 template <class Filter, class Compression, class Reads, ThreadsTag Threads, class Retention_ = table::Retention>
 class TableDirectory {
 public:
@@ -40,15 +40,15 @@ public:
     using Reader = table_file::TableReader<Filter, Compression, Reads, Threads>;
     using Cache = typename Reader::Cache;
 
-    std::vector<OpenFile<Reader>> pending{}; // finished files, until a version takes them
+    std::vector<OpenFile<Reader>> pending{}; // finished files that are not in a Version yet
 
     TableDirectory(TableContext context, table_file::TableFileOptions options, std::shared_ptr<Cache> cache)
         : context_(std::move(context)), options_(options), cache_(std::move(cache)) {
         options_.suffix = table_file::new_table_suffix;
     }
 
-    // Lists the directory: finds files that are not in the manifest, and the highest number, above which new ones
-    // begin.
+    // Scans the directory for leftovers, which are SSTables that the manifest does not list. Also finds the highest
+    // number in use, so that new numbers start above it.
     Result<void> find_leftovers(const std::vector<TableFile>& live) {
         std::vector<std::uint64_t> known;
         std::uint64_t last = 0;
@@ -73,8 +73,9 @@ public:
         return {};
     }
 
-    // A leftover that was once part of the store must have been replaced: its records are in other tables, or in the
-    // log, and `newest` is the newest of those. A leftover with a newer record means that the manifest has lost edits.
+    // A leftover that was once live must have been superseded, so its records are in other SSTables or in the WAL.
+    // `newest` is the highest sequence number found there. A leftover with a newer record means that the manifest has
+    // lost edits.
     Result<void> check_leftovers(Sequence newest) const {
         for (const std::uint64_t number : leftovers_) {
             KVILT_TRY_ASSIGN(highest, highest_sequence_in(number));
@@ -88,7 +89,7 @@ public:
         return {};
     }
 
-    // A file that cannot be removed is found again when the store is opened next.
+    // Any file that cannot be deleted is retried the next time the store is opened.
     void remove_leftovers() {
         if (context_.read_only) return;
         for (const std::uint64_t number : leftovers_) remove(number);
@@ -97,8 +98,8 @@ public:
         not_yet_renamed_.clear();
     }
 
-    // Removes the suffix from the file's name after a durable manifest lists the file. If that fails, the file is still
-    // found under its old name.
+    // Drops the ".new" suffix once a durable manifest lists the file. A failed rename is harmless, because the file is
+    // also looked up under its old name.
     void name(std::uint64_t number) noexcept {
         KVILT_TRY_BLOCK {
             const std::string named = path(number);
@@ -109,7 +110,7 @@ public:
 
     const Environment& environment() const noexcept { return context_.environment; }
 
-    // A new number for a file or a run; it is never given again.
+    // Returns a file or run number that has not been used before.
     std::uint64_t allocate_number() noexcept { return number_last_.fetch_add(1) + 1; }
 
     Result<Builder> create() { return Builder::create(context_, allocate_number(), options_); }
@@ -125,7 +126,7 @@ public:
     void remove(std::uint64_t number) noexcept { table_file::remove_table(context_, number); }
     Result<void> sync() { return files().sync_directory(context_.directory); }
 
-    // Makes a hard link of the file in another directory, or a synced copy if that is not possible.
+    // Hard-links the file into another directory, falling back to a synced copy.
     Result<void> link(std::uint64_t number, const std::string& to_directory) const {
         const std::string to = to_directory + "/" + table_file::table_name(number);
         std::string from = path(number);
@@ -158,7 +159,7 @@ public:
     const std::shared_ptr<Cache>& cache() const noexcept { return cache_; }
 
 private:
-    // The highest sequence in the table; 0 if the file is incomplete or was never in a manifest.
+    // The highest sequence number in the SSTable, or 0 if the file is incomplete or was never in a manifest.
     Result<Sequence> highest_sequence_in(std::uint64_t number) const {
         auto file = files().open(path(number), OpenMode::read);
         if (!file && file.error() == Errc::not_found) return 0;
@@ -199,7 +200,7 @@ private:
     std::shared_ptr<Cache> cache_;
     typename Threads::template Atomic<std::uint64_t> number_last_{0};
     std::vector<std::uint64_t> leftovers_;       // not in the manifest when the store was opened
-    std::vector<std::uint64_t> not_yet_renamed_; // in the manifest, but the process ended before it renamed the file
+    std::vector<std::uint64_t> not_yet_renamed_; // in the manifest, but the process exited before the rename
 };
 
 } // namespace kvilt::table

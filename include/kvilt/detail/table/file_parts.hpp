@@ -1,4 +1,4 @@
-// The metadata of an open table file: its path, footer and index. All ways to read blocks use it.
+// The path, footer and index of an open SSTable, shared by all read policies.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -7,9 +7,9 @@
 
 namespace kvilt::reads {
 
-/// How a cursor gets its blocks. Whoever writes the records to another file must use `bypass`: it leaves the block
-/// cache as it is, and yields only private copies of blocks that were verified after they were copied. With `fill`,
-/// a mapped block is verified at its first read only.
+/// How a cursor reads blocks. With `fill`, a mapped block is verified only on its first read. `bypass` leaves the block
+/// cache unchanged and yields private copies of blocks, verified after copying. Code that writes the records to another
+/// file must use `bypass`.
 enum class CacheUse : std::uint8_t { fill, bypass };
 
 } // namespace kvilt::reads
@@ -24,11 +24,11 @@ struct FileParts {
     KVILT_DECL std::unexpected<Error> damaged(std::uint64_t offset, const char* why) const;
     KVILT_DECL std::unexpected<Error> damaged(const char* why) const;
 
-    // Checks a stored block, except its body.
+    // Verifies a stored block's checksum and trailer, but not the structure of its body.
     KVILT_DECL Result<BlockTrailer> check_stored(std::size_t block, Bytes stored) const;
 
-    // Reads and checks the footer: the file must have the length that the manifest says, and belong to this store.
-    // `reads` says which compression can be read.
+    // Reads and verifies the footer. The file must belong to this store and have the size recorded in the manifest.
+    // `reads` tells which compression types are supported.
     template <class Blocks>
     Result<void> open(const TableContext& context, const TableFile& file, bool (*reads)(compression::Kind) noexcept,
                       Blocks& blocks) {
@@ -44,8 +44,8 @@ struct FileParts {
         return check_footer(context, file, reads(footer.compression));
     }
 
-    // Reads and checks filter, index and properties, and compares them with `file`. Returns the bytes of the filter,
-    // which are valid as long as `blocks`.
+    // Reads and verifies the filter, index and properties, and checks the properties against `file`. Returns the
+    // filter's bytes, which stay valid for the lifetime of `blocks`.
     template <class Blocks>
     Result<Bytes> load(const TableFile& file, Blocks& blocks) {
         const std::uint64_t from = footer.data_bytes / filter_alignment * filter_alignment;
@@ -63,10 +63,11 @@ struct FileParts {
         return check_properties(tail.substr(footer.index_bytes, footer.properties_bytes), file);
     }
 
-    // Verifies the checksums of filter, index and properties, and opens the index. `tail` is the file from `from` on.
+    // Verifies the checksums of the filter, index and properties, and opens the index. `tail` holds the file's contents
+    // from offset `from` to the end.
     KVILT_DECL Result<void> check_sections(Bytes tail, std::uint64_t from);
 
-    // Checks the padding before the filter, which must lie within `bytes`. They start at offset `from` of the file.
+    // Checks the padding before the filter, which must lie within `bytes`. `bytes` starts at file offset `from`.
     KVILT_DECL Result<void> check_padding(Bytes bytes, std::uint64_t from) const;
 
     // Compares the checksum that was computed over the filter with the footer.

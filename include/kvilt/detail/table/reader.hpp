@@ -1,4 +1,4 @@
-// Reads one table file.
+// Reads one SSTable.
 // docs/formats/table.md
 #pragma once
 
@@ -15,8 +15,8 @@
 
 namespace kvilt::table_file {
 
-// Immutable, except that it reads filter and index when it is first used; thread-safe under threads::Many.
-// detail/compose/rules.def refuses compression with mapped reads.
+// Immutable, except that the filter and index are loaded on first use. Thread-safe under threads::Many.
+// detail/compose/rules.def rejects the combination of compression and mapped reads.
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression, reads::ReadsPolicy Reads,
           ThreadsTag Threads = threads::Many>
 class TableReader {
@@ -29,15 +29,15 @@ public:
     using Cache = typename Reads::template Cache<Threads>;
     using Pin = typename Blocks::Pin; // keeps a block in memory; empty for Mapped
     static constexpr bool stable_records = Blocks::stable_records;
-    static constexpr bool checked_once = Blocks::checked_once; // whether a block is checked only when it is first read
+    static constexpr bool checked_once = Blocks::checked_once; // whether a block is verified only on its first read
 
     struct Found {
         Record record{};
-        Pin pin{}; // the record's bytes are valid as long as this and the reader live
+        Pin pin{}; // the record stays valid while both this pin and the reader exist
     };
 
-    // Checks only the footer, and that the file is the one in the manifest: so opening a store does not take longer for
-    // large files. `cache` may be null for Mapped.
+    // Checks only the footer and that the file matches the manifest, so the time to open a store does not depend on
+    // file sizes. `cache` may be null for Mapped.
     static Result<std::shared_ptr<TableReader>> open(const TableContext& context, const TableFile& file,
                                                      std::shared_ptr<Cache> cache) {
         std::shared_ptr<TableReader> reader(new TableReader(context, file, std::move(cache)));
@@ -51,8 +51,8 @@ public:
         if (obsolete_.load(std::memory_order_acquire)) remove_table(context_, file_.number);
     }
 
-    // Reads and checks properties, index and filter when the file is first used. find() and cursors call it themselves.
-    // If it fails they fail too, and the next call tries again.
+    // Loads and verifies the properties, index and filter on first use. find() and cursors call this automatically and
+    // propagate its errors. After a failure, the next call tries again.
     Result<void> load() const {
         if (loaded_.load(std::memory_order_acquire)) [[likely]]
             return {};
@@ -72,8 +72,8 @@ public:
         return find_by_index(key, at, found);
     }
 
-    // For several look-ups at once. prefetch() prefetches what find() reads first. prefetch_entry(), called some time
-    // later, prefetches what find() reads next; it returns whether the key may be in the file.
+    // Prefetching for batched lookups. prefetch() covers the filter, which find() reads first. prefetch_entry(), called
+    // a little later, covers the entry and returns whether the file may contain the key.
     void prefetch(std::uint64_t hash) const noexcept {
         if (loaded_.load(std::memory_order_acquire) && filter_resident()) filter_->prefetch(hash);
     }
@@ -101,9 +101,8 @@ public:
         return request_from_device(key, hash);
     }
 
-    // Checks about `bytes` bytes of blocks from `block` on, before they are read, and moves `block` behind them. Skips
-    // blocks that are not in memory. Returns true if there are more. After an error, reads of the damaged block fail as
-    // well.
+    // Verifies about `bytes` bytes of blocks ahead of their first read, starting at `block` and advancing it. Skips
+    // blocks that are not in memory. Returns true if blocks remain. If a block is corrupt, later reads of it fail too.
     Result<bool> check_ahead(std::size_t& block, std::size_t bytes) const
         requires checked_once
     {
@@ -113,11 +112,11 @@ public:
         return block < parts_.index.blocks();
     }
 
-    // Reads all versions of all keys: see reader_cursor.hpp.
+    // Iterates over every version of every key; see reader_cursor.hpp.
     class Cursor;
 
-    // About how many bytes the entries from `from` up to `to` take, or up to the end if `to` is empty. Counts whole
-    // blocks, and 0 if the index cannot be read.
+    // Estimates the size of the entries between `from` and `to` in whole blocks. An empty `to` means the end of the
+    // file. Returns 0 if the index cannot be read.
     std::uint64_t bytes_between(Bytes from, Bytes to) const {
         if (!load()) return 0;
         const IndexView& index = parts_.index;
@@ -135,8 +134,8 @@ public:
     const TableFile& file() const noexcept { return file_; }
     bool single_version() const noexcept { return parts_.footer.single_version; } // no key has two versions
 
-    // Reads the whole file again, past the cache, and checks every byte and the order of all entries. Returns the
-    // file's size.
+    // Rereads the whole file, bypassing the block cache, and verifies every byte and the order of the entries. Returns
+    // the file size.
     Result<std::uint64_t> verify() const {
         auto verified = verify_file();
         if constexpr (checked_once)
@@ -156,7 +155,7 @@ public:
     void mark_obsolete() noexcept { obsolete_.store(true, std::memory_order_release); }
 
 private:
-    static constexpr std::size_t verify_ahead = 256; // blocks that verify() reads from the device at once
+    static constexpr std::size_t verify_ahead = 256; // verify()'s readahead, in blocks
 
     TableReader(const TableContext& context, const TableFile& file, std::shared_ptr<Cache> cache)
         : context_(context), file_(file), blocks_(std::move(cache)) {}
@@ -277,9 +276,9 @@ private:
 
     TableContext context_;
     TableFile file_;
-    mutable Blocks blocks_;                               // after open() only load_now() changes this and the next two
+    mutable Blocks blocks_;                               // after open(), only load_now() modifies these three fields
     mutable FileParts parts_;                             // open() sets path and footer
-    mutable std::optional<typename Filter::View> filter_; // empty if the file has no filter, or one of another kind
+    mutable std::optional<typename Filter::View> filter_; // empty if the file has no filter of this kind
     [[no_unique_address]] mutable Metadata metadata_; // may set filter_ later; destroyed before blocks_ and its cache
     mutable typename Threads::template Atomic<bool> loaded_{false};
     [[no_unique_address]] mutable typename Threads::Mutex loading_{};

@@ -1,4 +1,4 @@
-// The table files of one engine: look-ups, flushes and compactions.
+// The set of SSTables in one engine, with its lookups, flushes and compactions.
 #pragma once
 
 #include <kvilt/detail/table/compaction_job.hpp>
@@ -20,10 +20,10 @@ namespace kvilt::table {
 
 // Estimates how much space overwritten records take.
 //
-// File sizes cannot tell overwrites from new keys, and merging new keys frees nothing. So this function takes keys at
-// even byte distances from all runs but the oldest, and looks each one up in the runs below its own. It assumes that a
-// record is as large as the version that it replaces. A sample that cannot be read counts as a new key; the error is
-// left for the read or compaction that needs the block. Requires at least one run.
+// File sizes cannot distinguish overwrites from new keys, and compacting new keys frees nothing. This function
+// therefore samples keys at even byte intervals from every run but the oldest, and looks each key up in the older runs.
+// It assumes that a record is as large as the version it replaces. An unreadable sample counts as a new key, and the
+// error is left for the read or compaction that needs the block. Requires at least one run.
 // docs/decisions/0068-space-amplification-goal.md
 template <class Reader>
 std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
@@ -50,7 +50,19 @@ std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
     return garbage_bytes;
 }
 
-// Does what table/concept.hpp describes. Must outlive its jobs and cursors; versions and their files may outlive it.
+// Implements the interface in table/concept.hpp. The SSTables are grouped into sorted runs, and the runs into levels. A
+// Version is an immutable list of those runs. A flush, compaction or bulk load writes new files and describes the
+// change in a TableEdit. The caller passes the edit to prepare(), appends it to the manifest, and then calls install().
+//
+// 1. The files in a run do not overlap, so a lookup reads at most one file per run.
+// 2. Runs are ordered newest first: by level, and by descending run number within a level. A lookup stops at the first
+//    run that has a visible version of the key.
+// 3. SSTables are immutable and durable before the manifest lists them. Their numbers are not reused.
+// 4. prepare() builds the next Version without changing the current one, and install() cannot fail. Once the manifest
+//    has recorded an edit, it can always be applied in memory.
+// 5. An obsolete file is deleted only when the last Version or job that references it is destroyed.
+//
+// This object must outlive its jobs and cursors. Versions and their files may outlive it.
 template <CompactionPolicy Compaction, class Filter, class Compression, class Reads, ThreadsTag Threads,
           class Retention>
 class Tables {
@@ -92,8 +104,8 @@ public:
 
     const Version* current() const noexcept { return current_; }
 
-    // The next version, before it is installed; until then nothing has changed. Every file that the edit adds must be
-    // one that it also removes, or an output of flush() or of a job of this object.
+    // The next Version, built but not yet installed. Every file that the edit adds must either be one that it also
+    // removes (a move), or be the output of a flush, compaction or bulk load in this directory.
     struct Prepared {
         std::unique_ptr<const Version> version;
         Files removed_files;
@@ -110,7 +122,7 @@ public:
                 prepared.newly_listed.push_back(file.number);
                 if (file.level == 0) prepared.flushed_bytes += file.bytes;
                 if (checks_ahead) prepared.unchecked.push_back(files.back());
-            } else { // only its place changes
+            } else { // the file only moves to another level or run
                 move_file(file.number, prepared.removed_files, files);
                 files.back().level = file.level;
                 files.back().run = file.run;
@@ -133,7 +145,7 @@ public:
         return current_;
     }
     const Version* apply(const TableEdit& edit) { return install(prepare(edit)); }
-    // For an edit that was not stored: removes the files that it would have added.
+    // Deletes the files that an edit would have added, after the manifest failed to record it.
     void discard(const Prepared& prepared) noexcept {
         for (const auto& file : prepared.version->open_files())
             if (std::count(prepared.newly_listed.begin(), prepared.newly_listed.end(), file.reader->file().number))
@@ -145,7 +157,7 @@ public:
         return version.find(key, at, found);
     }
 
-    // A flush in steps. It owns the source.
+    // An incremental flush, which owns its source.
     template <class Source>
     using Flush = FlushJob<Directory, Source>;
     template <class Source>
@@ -155,7 +167,8 @@ public:
                                                snapshots, std::move(erased));
     }
 
-    // After an error nothing has changed, and no files are left. If the source is empty so is the edit.
+    // Runs a whole flush. A failed flush changes nothing and leaves no files behind. An empty source yields an empty
+    // edit.
     template <class Source>
     Result<TableEdit> flush(Source& source, const Snapshots& snapshots) {
         Flush<Source&> job(directory_, *current_, source, options_.file_bytes_max, snapshots);
@@ -163,6 +176,8 @@ public:
         return job.edit();
     }
 
+    // Picks the next compaction, or returns null if none is needed. Unless `everything` requests a full compaction, the
+    // priorities are space amplification, the run and level limits, expired records, and finally range tombstones.
     [[gnu::noinline]] std::unique_ptr<Job> plan(const Version& version, const Snapshots& snapshots, bool everything,
                                                 const RangeTombstonesPtr& erased = nullptr) {
         const CompactionPicker picker = version.picker(shape_);
@@ -236,7 +251,8 @@ public:
         return bytes;
     }
 
-    // Checks the file with the least number above `number`, and sets `number` to its own. Returns false after the last.
+    // Verifies the file with the next number above `number`, and advances `number` to it. Returns false if there is
+    // none.
     Result<bool> verify_next(const Version& version, std::uint64_t& number) const {
         const OpenFile<Reader>* next = nullptr;
         for (const auto& file : version.open_files())
@@ -287,10 +303,10 @@ public:
     }
 
 private:
-    // Otherwise there is no idle thread that could do it, or no need.
+    // Verifying blocks ahead of reads needs a background thread, and only helps if blocks are verified just once.
     static constexpr bool checks_ahead = Threads::many && Reader::checked_once;
 
-    // The result of the last job for `everything`: its run, and the snapshots for which it had to keep versions.
+    // The output run of the last full compaction, and the snapshots for which it had to keep old versions.
     struct FullCompaction {
         std::uint64_t run = 0;
         std::vector<Sequence> snapshots{};
@@ -304,7 +320,7 @@ private:
           directory_(context, {.block_bytes = options.block_bytes},
                      std::make_shared<typename Directory::Cache>(options.cache_bytes_max)) {}
 
-    // Checks that the runs in the manifest are sorted: otherwise look-ups would miss keys.
+    // Checks that the files within each run do not overlap. If they did, lookups would miss keys.
     Result<void> check_runs() const {
         const auto& files = current_->files();
         for (std::size_t at = 1; at < files.size(); ++at) {
@@ -318,8 +334,8 @@ private:
         return {};
     }
 
-    // Comes before the run limits, because a merge of the upper levels would only write their data once more. Samples
-    // the files only if enough was flushed since the last estimate to exceed the goal.
+    // Takes priority over the run limits, because compacting the upper levels first would only write their data an
+    // extra time. Samples the files only if enough data has been flushed since the last estimate to exceed the goal.
     std::optional<CompactionPlan> pick_for_space(const Version& version, const CompactionPicker& picker) {
         if (!picker.exceeds_space_goal(garbage_bytes_max_)) return std::nullopt;
         garbage_bytes_max_ = estimate_garbage_bytes(version);
@@ -347,8 +363,8 @@ private:
     Shape shape_;
     Directory directory_;
     const Version* current_ = nullptr;
-    Files unchecked_;                      // written by this object, and not checked completely
-    std::size_t next_unchecked_block_ = 0; // of the last one of them
+    Files unchecked_;                      // newly written files whose blocks are not all verified yet
+    std::size_t next_unchecked_block_ = 0; // the next block to verify in unchecked_.back()
     FullCompaction last_full_compaction_{};
     // The last estimate of overwritten bytes, plus the bytes flushed since. Unbounded until the first estimate.
     std::uint64_t garbage_bytes_max_ = std::uint64_t{1} << 62;

@@ -1,4 +1,4 @@
-// A version: the set of runs at one moment.
+// Version: an immutable list of the sorted runs that make up the LSM tree.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -15,7 +15,7 @@
 
 namespace kvilt::table {
 
-// A table file at its place in a version: with its range of keys and the first eight bytes of both ends, for searching.
+// An SSTable and its position in a Version. Caches the key range and the first eight bytes of each bound for searching.
 template <class Reader>
 struct OpenFile {
     OpenFile(std::shared_ptr<Reader> file_reader, std::uint32_t its_level, std::uint64_t its_run)
@@ -23,7 +23,7 @@ struct OpenFile {
           last(reader->file().key_last), first_head(coding::head(first)), last_head(coding::head(last)),
           sequence_lowest(reader->file().sequence_lowest) {}
 
-    // Two orders to sort by: that of run_order(), and by key only.
+    // Comparators. by_run() matches run_order(), and by_key() ignores levels and runs.
     static bool by_run(const OpenFile& a, const OpenFile& b) noexcept {
         return a.same_run(b) ? a.first < b.first : a.level < b.level || (a.level == b.level && a.run > b.run);
     }
@@ -39,7 +39,7 @@ struct OpenFile {
     }
 
     std::shared_ptr<Reader> reader;
-    std::uint32_t level; // a file may move to another level or run: then the one in reader->file() is the former
+    std::uint32_t level; // overrides the level and run in reader->file(), which are stale after a trivial move
     std::uint64_t run;
     Bytes first;
     Bytes last;
@@ -48,14 +48,13 @@ struct OpenFile {
     Sequence sequence_lowest;
 };
 
-// Sorts in one of the two orders of OpenFile.
+// Sorts by OpenFile::by_run or OpenFile::by_key.
 template <class Reader>
 void sort_files(std::span<OpenFile<Reader>> files, bool (*before)(const OpenFile<Reader>&, const OpenFile<Reader>&)) {
     std::sort(files.data(), files.data() + files.size(), before);
 }
 
-// Moves the file with this number from `from`, whose order may change, to the end of `to`. Returns whether it was
-// there.
+// Moves the file with this number from `from` to the end of `to`, and returns whether it was found. May reorder `from`.
 template <class Reader>
 bool move_file(std::uint64_t number, std::vector<OpenFile<Reader>>& from, std::vector<OpenFile<Reader>>& to) {
     for (OpenFile<Reader>& file : from) {
@@ -68,7 +67,7 @@ bool move_file(std::uint64_t number, std::vector<OpenFile<Reader>>& from, std::v
     return false;
 }
 
-// The first file of a run whose last key is at or above `key`.
+// The first file in the run whose last key is >= `key`.
 template <class Reader>
 const OpenFile<Reader>* find_file(std::span<const OpenFile<Reader>> run, Bytes key, std::uint64_t head) noexcept {
     const OpenFile<Reader>* at = run.data();
@@ -76,7 +75,7 @@ const OpenFile<Reader>* find_file(std::span<const OpenFile<Reader>> run, Bytes k
     return std::partition_point(at, at + run.size(), [&](const auto& file) { return file.ends_below(key, head); });
 }
 
-// A key to look up, with its hash and head, and the sequence to read at.
+// A key to look up, with its precomputed hash and head, and the sequence number to read at.
 struct LookupKey {
     LookupKey() = default;
     LookupKey(Bytes wanted_key, Sequence newest) noexcept
@@ -88,7 +87,7 @@ struct LookupKey {
     std::uint64_t head = 0;
 };
 
-// Immutable and thread-safe. Shares its files with the versions before and after it; the last version closes them.
+// Immutable and thread-safe. Successive Versions share their files, and a file closes with its last reference.
 template <class Reader>
 class Version {
 public:
@@ -116,8 +115,8 @@ public:
     std::uint64_t debt_bytes() const noexcept { return debt_bytes_; }
     CompactionPicker picker(const Shape& shape) const { return CompactionPicker(shape, files_, runs_); }
 
-    // Searches the runs from new to old. The first run that has a version of the key at or below `at` decides. Filters
-    // of up to eight runs are prefetched, so that their cache misses overlap.
+    // Searches the runs from newest to oldest, and stops at the first that has a version of the key at or below `at`.
+    // Prefetches the filters of up to eight runs, so that their cache misses overlap.
     template <class Found>
     Result<bool> find(Bytes key, Sequence at, Found& found) const {
         return find_from(0, {key, at}, found);
@@ -129,11 +128,11 @@ public:
         return find_from(run + 1, {key, sequence_max}, found);
     }
 
-    // find() in steps, for several look-ups at once: each step reads what the step before has prefetched. The key and
-    // the version must outlive it.
+    // find() split into steps for batched lookups. Each step reads the data that the previous step prefetched. The key
+    // and the Version must outlive the search.
     class Search {
     public:
-        Search() = default; // has no steps
+        Search() = default; // an empty search
         Search(const Version& version, Bytes key, Sequence at) noexcept : version_(&version), lookup_key_(key, at) {
             next_candidate();
         }
@@ -158,7 +157,7 @@ public:
         }
 
     private:
-        // Goes to the next run that may have the key.
+        // Advances to the next run that may contain the key.
         void next_candidate() noexcept {
             for (reader_ = nullptr; run_ < version_->runs_.size(); ++run_) {
                 reader_ = version_->candidate(run_, lookup_key_);
@@ -172,7 +171,7 @@ public:
         LookupKey lookup_key_{};
         std::size_t run_ = 0;
         const Reader* reader_ = nullptr;
-        bool filter_passed_ = false; // the filter says that the run has the key, and its entry is prefetched
+        bool filter_passed_ = false; // the filter matched, and the entry has been prefetched
     };
 
 private:

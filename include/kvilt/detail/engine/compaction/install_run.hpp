@@ -148,8 +148,7 @@ private:
         auto& maintainer = engine_.maintenance().maintainer();
         KVILT_TRY_BLOCK {
             for (Result<bool> more = true; more && *more;) {
-                const detail::MutexLock maintaining(
-                    state_.maintainer); // released between slices so that writers can flush
+                const detail::MutexLock maintaining(state_.maintainer); // writers can flush between slices
                 if (MaintenanceScheduler<P>::has_worker && maintainer.current().runs() <= runs_max) break;
                 more = maintainer.compact_slice(Maintainer<P>::slice_bytes);
             }

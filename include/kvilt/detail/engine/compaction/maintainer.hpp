@@ -1,4 +1,4 @@
-// Flushes frozen memtables to tables, and compacts the tables.
+// Flushes frozen memtables to SSTables, and runs compactions.
 #pragma once
 
 #include <kvilt/detail/engine/compaction/erased_ranges.hpp>
@@ -13,8 +13,8 @@
 
 namespace kvilt::engine {
 
-// A failed call changes no data and may be repeated. Only a failed manifest edit and damaged input make the store
-// read-only.
+// A failed call leaves the data unchanged and can be retried. The store becomes read-only only if a manifest edit fails
+// or an input is corrupt.
 template <class P>
     requires P::tables
 class Maintainer {
@@ -25,7 +25,7 @@ public:
 
     bool flush_due() const { return frozen_count() != 0; }
 
-    // Writes the oldest frozen memtable, if there is one, to a run.
+    // Flushes the oldest frozen memtable, if any, to a new sorted run.
     Result<void> flush_oldest() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         bool done = !flush_due();
         while (!done) {
@@ -35,20 +35,22 @@ public:
         return {};
     }
 
-    // Writes about `bytes` more of the oldest frozen memtable, which must exist. Returns true when it is complete.
+    // Flushes about `bytes` more of the oldest frozen memtable, which must exist. Returns true once the flush is
+    // complete.
     Result<bool> flush_slice(std::size_t bytes) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         [[maybe_unused]] TaskTimer<P> timer(state_, Task::flush);
         if (!flush_) {
             flushing_ = oldest_frozen();
-            // Has parts of batches over shards: tables are durable, so the other parts must be durable first.
+            // The flush makes this shard's part of a cross-shard batch durable, so the other parts must be durable
+            // first.
             if (flushing_->has_parts && state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
             flush_ = state_.tables->plan_flush(FlushSource<P>(state_, *flushing_), state_.snapshots.list(),
                                                erased_ranges_.hiding_until(flushing_->highest));
         }
-        auto flush = std::move(flush_); // if it fails or throws, it is destroyed and removes its files
+        auto flush = std::move(flush_); // on an error or exception, the job is destroyed and deletes its files
         auto done = flush->step(bytes);
         if constexpr (requires { state_.log->drop_history(); })
-            if (!done && done.error() == Errc::full && state_.log->drop_history()) return false; // there is room now
+            if (!done && done.error() == Errc::full && state_.log->drop_history()) return false; // freed some space
         if (!done) return state_.health.note_if_damage(std::move(done).error());
         if (!*done) {
             flush_ = std::move(flush);
@@ -67,14 +69,14 @@ public:
         return true;
     }
 
-    // Flushes what is frozen at the time of the call. With fast writers there is always more.
+    // Flushes only the memtables that are frozen at the time of the call, since fast writers could keep adding more.
     Result<void> flush_all() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         for (std::size_t left = frozen_count(); left > 0; --left) KVILT_TRY(flush_oldest());
         return {};
     }
 
-    // Does about `bytes` more of the present compaction, or plans one. Returns false if the tables need none. Between
-    // two slices the caller flushes what was frozen meanwhile.
+    // Advances the current compaction by about `bytes`, picking a new one if none is running. Returns false if no
+    // compaction is needed. Between slices, the caller flushes any newly frozen memtables.
     Result<bool> compact_slice(std::size_t bytes, bool everything = false) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
         if (!job_) {
@@ -101,8 +103,8 @@ public:
         return true;
     }
 
-    // Merges all present tables into one run without hidden records and without tombstones that hide nothing. Flushes
-    // what is frozen meanwhile.
+    // Runs a full compaction, which merges all current SSTables into one run and drops obsolete records and tombstones.
+    // Memtables that are frozen in the meantime are flushed between slices.
     Result<void> compact_all() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         while (job_) KVILT_TRY(compact_and_flush(false));
         do KVILT_TRY(compact_and_flush(true));
@@ -110,13 +112,13 @@ public:
         return {};
     }
 
-    // Compacts while the store is being opened, because a short-lived process abandons every job that it begins. Small
-    // tables are brought into shape completely. Large ones wait until a level is far over its limit, so that a
-    // long-lived process rarely waits here. A job that is unfinished afterwards continues as usual.
+    // Compacts while the store is being opened, because a short-lived process abandons every compaction that it starts.
+    // A small store is compacted until no work remains. A large store is compacted only if a level is far over its
+    // limit, so that long-lived processes rarely wait here. An unfinished job continues as regular maintenance.
     Result<void> compact_overdue() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         constexpr std::size_t small_bytes = 32 << 20;
         if (table_bytes() > small_bytes && !compaction_overdue()) return {};
-        std::size_t slices = 256; // for jobs that only free space; enough for a few files
+        std::size_t slices = 256; // budget for jobs that only reclaim space; covers a few files
         for (bool more = true; more && slices > 0;) {
             slices = compaction_overdue() ? slices + 2 : slices - 1;
             KVILT_TRY_ASSIGN(worked, compact_slice(slice_bytes));
@@ -125,9 +127,9 @@ public:
         return {};
     }
 
-    // Merges the small files that the flushes of short-lived processes have left, while the store is being opened.
+    // Merges the small files left by the flushes of short-lived processes. Runs while the store is being opened.
     Result<void> merge_small_files() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        constexpr std::size_t slices_max = 32; // then it only finishes its job, and the next opening continues
+        constexpr std::size_t slices_max = 32; // then finish the current job and leave the rest to the next open
         if (job_) return {};
         for (std::size_t slice = 0; job_ || slice < slices_max; ++slice) {
             if (!job_)
@@ -138,9 +140,9 @@ public:
         return {};
     }
 
-    // When nothing else is due: begins to merge runs if enough reads had to search more than one. Not while there is
-    // more than one write to eight reads: writers need the processor, and will change the runs themselves. Returns
-    // whether it began.
+    // Read-triggered compaction, for when no other work is due. Starts merging runs if enough reads have had to search
+    // more than one run, and returns whether it started a job. Does nothing while there is more than one write per
+    // eight reads, because the writers need the CPU and will change the runs anyway.
     KVILT_REQUIRES(maintainer_lock)
     bool compact_for_reads()
         requires counts_reads<P>
@@ -154,30 +156,31 @@ public:
         job_ = state_.tables->plan_for_reads(current(), state_.snapshots.list(), reads - reads_at_last_change_,
                                              erased_ranges_.hiding());
         if (!job_) return false;
-        restart_read_count(); // also if it fails: the next attempt has to be paid for as well
+        restart_read_count(); // even if the job fails, so that a retry needs as many reads again
         return true;
     }
 
-    // Verifies about `bytes` of new blocks, so that the first read need not. Returns whether there is more.
+    // Verifies about `bytes` of newly written blocks, so that their first read can skip that work. Returns whether more
+    // remain.
     Result<bool> check_ahead(std::size_t bytes) KVILT_REQUIRES(maintainer_lock) {
         return state_.tables->check_ahead(bytes);
     }
 
-    // If nothing was written since the last flush, shrinks the spare segments of the log to an eighth of the size of
-    // the tables.
+    // If nothing has been written since the last flush, trims the spare WAL segments to an eighth of the total SSTable
+    // size.
     void release_spare_segments() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         state_.epochs.collect();
         release_spare_segments(std::unique_lock(state_.writer));
     }
 
-    // The same for the worker, which calls it often. If a writer has the lock it does nothing: a store that is written
-    // keeps its spare segments.
+    // A non-blocking variant for the worker, which calls it often. Does nothing if a writer holds the lock, since a
+    // store that is taking writes should keep its spare segments.
     void try_release_spare_segments() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         state_.epochs.collect();
         if (std::unique_lock lock(state_.writer, std::try_to_lock); lock) release_spare_segments(std::move(lock));
     }
 
-    // Drops unfinished jobs and the files that they have written.
+    // Abandons unfinished jobs and deletes their uninstalled outputs.
     void abandon() noexcept KVILT_REQUIRES(maintainer_lock) {
         flush_.reset();
         job_.reset();
@@ -185,7 +188,8 @@ public:
 
     const auto& current() const KVILT_REQUIRES(maintainer_lock) { return *state_.tables->current(); }
 
-    // Whether to freeze the active memtable, because its range tombstones would free more space than a flush takes.
+    // Whether the active memtable should be flushed early, because its range tombstones would free more space than the
+    // flush would use.
     bool flush_frees_space() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         return erased_ranges_.flush_frees_space();
     }
@@ -196,11 +200,12 @@ private:
     using Tables = typename TablesOf<P>::type;
 
     bool compaction_overdue() const KVILT_REQUIRES(maintainer_lock) {
-        return state_.manifest().state().most_runs_in_a_level() > 12; // where LevelDB stops writes
+        return state_.manifest().state().most_runs_in_a_level() > 12; // LevelDB's level-0 stop-writes trigger
     }
 
-    // An unreadable sector stops compaction just as a bad checksum does, but its error may also be transient. So it
-    // counts as damage only once the runs have piled up. A full device stops writes by itself.
+    // An unreadable sector blocks compaction just like a bad checksum, but an I/O error may be transient. It therefore
+    // counts as corruption only once compaction debt has built up. A full device is exempt, because it already stops
+    // writes.
     [[gnu::cold]] std::unexpected<Error> compaction_failed(Error error) KVILT_REQUIRES(maintainer_lock) {
         constexpr std::uint64_t debt_memtables_max = 16;
         const std::uint64_t debt = state_.tables->debt_bytes(current()) / state_.options.memtable.bytes_max;
@@ -208,12 +213,12 @@ private:
         return state_.health.note_if_damage(std::move(error));
     }
 
-    // The runs have changed: reads of the former ones no longer count.
+    // Called when the runs change, since reads of the previous runs no longer justify a compaction.
     void restart_read_count() noexcept KVILT_REQUIRES(maintainer_lock) {
         if constexpr (counts_reads<P>) reads_at_last_change_ = state_.epochs.reads();
     }
 
-    // `lock` holds the writer lock. The analysis cannot follow a lock that is passed as an argument.
+    // `lock` holds the writer lock. Thread-safety analysis cannot track a lock that is passed as an argument.
     void release_spare_segments(std::unique_lock<typename State<P>::WriterMutex> lock) KVILT_UNCHECKED {
         if (state_.log->active() != 0) return;
         state_.free_ready();
@@ -222,7 +227,7 @@ private:
         if constexpr (P::durable) state_.log->remove_freed();
     }
 
-    // Removes the files of which range tombstones hide every record, and the tombstones that hide nothing any more.
+    // Drops the files that range tombstones cover entirely, and the tombstones that no longer cover anything.
     Result<void> drop_erased_files() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         const RangeTombstonesPtr hiding = erased_ranges_.hiding();
         if (hiding == nullptr) return {};
@@ -261,8 +266,8 @@ private:
             return {};
     }
 
-    // Stores the edit in the manifest, then applies it in memory. Allocates before the first step what the second one
-    // needs. `flushed` is the memtable that was written to tables, or null.
+    // Appends the edit to the manifest and then applies it in memory. Memory is allocated up front, so that the second
+    // step cannot fail. `flushed` is the memtable that the edit flushes, or null.
     Result<void> commit_edit(ManifestEdit edit, MemTableInstance<P>* flushed) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
         auto prepared = state_.tables->prepare(edit.tables);
@@ -276,7 +281,7 @@ private:
         return {};
     }
 
-    // Publishes a view with the edited tables and without the flushed memtable.
+    // Publishes a SuperVersion with the new SSTables and without the flushed memtable.
     void install(typename Tables::Prepared prepared, std::unique_ptr<SuperVersion<P>> next,
                  MemTableInstance<P>* flushed, const std::vector<Sequence>& hiding_nothing)
         KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
@@ -307,7 +312,7 @@ private:
     MemTableInstance<P>* flushing_ KVILT_GUARDED_BY(maintainer_lock) = nullptr; // the memtable that flush_ writes
     std::unique_ptr<typename Tables::Job> job_ KVILT_GUARDED_BY(maintainer_lock){};
     std::uint64_t reads_at_last_change_ KVILT_GUARDED_BY(maintainer_lock) = 0;
-    std::uint64_t reads_before_ KVILT_GUARDED_BY(maintainer_lock) = 0; // for compact_for_reads(), as the next one
+    std::uint64_t reads_before_ KVILT_GUARDED_BY(maintainer_lock) = 0; // as of the last compact_for_reads()
     Sequence written_before_ KVILT_GUARDED_BY(maintainer_lock) = 0;
 };
 

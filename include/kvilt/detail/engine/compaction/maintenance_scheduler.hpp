@@ -1,5 +1,4 @@
-// Decides when maintenance runs: in bounded slices inside the writers' calls (threads::One), or in a worker thread
-// (threads::Many).
+// Schedules flushes, compactions and log cleaning, and throttles writers when they fall behind.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -15,7 +14,7 @@
 
 namespace kvilt::engine {
 
-// Without tables there is nothing to flush or compact.
+// An engine without SSTables has nothing to flush or compact.
 template <class P>
 struct MaintainerOf {
     struct type {
@@ -28,7 +27,7 @@ struct MaintainerOf<P> {
     using type = Maintainer<P>;
 };
 
-// One type for the tasks of all engines, because std::function is instantiated for each type that it holds.
+// All engines share this task type, because std::function is instantiated once for each callable type.
 struct BoundTask {
     void operator()() const { run(context); }
 
@@ -36,8 +35,20 @@ struct BoundTask {
     void* context;
 };
 
-// Back-pressure depends only on present sizes. The further the tables are from their target shape, the more compaction
-// each appended byte pays for (threads::One), or the longer writers sleep (threads::Many).
+// Maintenance runs in bounded slices, either inline in the writers' calls (threads::One) or on a worker thread
+// (threads::Many). A slice advances the flush of the oldest frozen memtable if there is one, and otherwise advances a
+// compaction, which Tables::plan() picks. An idle worker verifies new blocks and starts read-triggered compactions.
+//
+// 1. Every slice holds the maintainer lock, which is taken before the writer lock. At most one flush and one compaction
+//    are in progress, and the worker yields the lock to waiting threads between slices.
+// 2. Flushes take priority, so a long compaction delays a flush by only one slice. Without a worker, a high compaction
+//    debt also forces a compaction slice after a flush, so that compaction cannot starve.
+// 3. Backpressure depends only on current sizes. As compaction debt grows, writers run larger slices (threads::One) or
+//    sleep longer (threads::Many).
+// 4. When too many memtables are frozen, writes stall until the oldest is flushed. A stalled writer runs the flush
+//    itself if it can take the maintainer lock.
+// 5. A failed slice changes no data. Its error is kept for last_error(), and the next slice retries the work.
+// 6. Closing the store abandons unfinished jobs instead of waiting for them.
 template <class P>
 class MaintenanceScheduler {
 public:
@@ -69,8 +80,9 @@ public:
         }
     }
 
-    // Does the maintenance that earlier processes have left undone, while the store is being opened. Otherwise writes
-    // pay for it in slices, which a short-lived process never completes. An error is reported like an error in a slice.
+    // Runs the maintenance that earlier processes left undone, while the store is being opened. Normally writes drive
+    // this work in slices, but a short-lived process exits before they complete. Errors are reported like those of a
+    // slice.
     // docs/decisions/0053-short-runs-continue-the-wal.md
     [[gnu::cold]] void catch_up() {
         if constexpr (P::on_disk) {
@@ -79,7 +91,7 @@ public:
         }
     }
 
-    // Wakes the worker when there may be work although nothing was appended.
+    // Wakes the worker. Also used when work may be due even though nothing was written.
     void wake() const {
         if (worker_ == nullptr) return;
         wake_calls_.fetch_add(1);
@@ -88,8 +100,7 @@ public:
 
     auto& maintainer() noexcept { return maintainer_; }
 
-    // For a writer that found no room: returns when the oldest frozen memtable is flushed, by this thread or another
-    // one.
+    // Stalls a writer that found the memtables full, until this thread or another one has flushed the oldest of them.
     KVILT_EXCLUDES(maintainer_lock, writer_lock)
     Result<void> wait_for_room()
         requires P::tables
@@ -109,7 +120,8 @@ public:
         return maintainer_.flush_oldest();
     }
 
-    // For a writer that found the device full: frees the segments that are cleaned, or else cleans all.
+    // Stalls a writer that found the device full. Frees the segments that are already cleaned, or else cleans every
+    // segment.
     [[gnu::noinline, gnu::cold]] Result<void> wait_for_room()
         requires(!P::tables)
     {
@@ -128,7 +140,7 @@ public:
         return {};
     }
 
-    // Cleans every segment. If the device gets full meanwhile, it frees what is cleaned so far and goes on.
+    // Cleans every segment. If the device fills up, frees the segments cleaned so far and continues.
     KVILT_REQUIRES(maintainer_lock)
     KVILT_EXCLUDES(writer_lock)
     Result<void> clean_all()
@@ -147,11 +159,11 @@ public:
             if constexpr (P::durable) KVILT_TRY(release_cleaned(cleaned ? fresh : 0));
             const detail::MutexLock lock(state_.writer);
             state_.free_ready();
-            if (cleaned || state_.retired_bytes.load() >= retired_bytes) return cleaned; // else there is new room
+            if (cleaned || state_.retired_bytes.load() >= retired_bytes) return cleaned; // else space was freed
         }
     }
 
-    // Call it after each commit.
+    // Must be called after each commit.
     void after_commit(std::size_t bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if constexpr (P::on_disk) {
             if (!due(bytes)) [[likely]]
@@ -171,15 +183,15 @@ public:
         }
     }
 
-    // Call it after each read, inside its pin. After every so many reads it wakes the worker, which may then merge
-    // runs.
+    // Must be called after each read, while its epoch is still pinned. Wakes the worker every reads_between_checks_
+    // reads, so that it can consider a read-triggered compaction.
     [[gnu::always_inline]] void after_read(const typename Epochs<typename P::Threads>::Pin& pin) const {
         if constexpr (counts_reads<P>)
             if (reads_between_checks_ != 0 && pin.once_every(reads_between_checks_)) [[unlikely]]
                 wake();
     }
 
-    // The error of the last slice of maintenance, if it failed. The next slice tries again.
+    // The error from the last maintenance slice, if it failed. The next slice retries the work.
     std::optional<Error> last_error() const {
         const detail::MutexLock lock(error_mutex_);
         return last_error_;
@@ -188,19 +200,18 @@ public:
 private:
     static constexpr std::size_t quantum_bytes = 64 << 10;
     static constexpr std::size_t worker_slice_bytes = 1 << 20;
-    static constexpr std::size_t check_slice_bytes = 256 << 10; // a tenth of a millisecond
+    static constexpr std::size_t check_slice_bytes = 256 << 10; // takes about 0.1 ms
 
     using Count = typename P::Threads::template Atomic<std::size_t>;
 
-    // Whether maintenance is due: once for every `quantum_bytes` appended, and whenever something waits to be flushed
-    // or freed. If two threads add to the count at the same time, one addition may be lost. That does no harm, and an
-    // exact count would cost more.
+    // Maintenance is due once per `quantum_bytes` written, and whenever something is waiting to be flushed or freed.
+    // Concurrent updates to the byte count may be lost, which is harmless and cheaper than counting exactly.
     [[gnu::always_inline]] bool due(std::size_t bytes) {
         const std::size_t owed = owed_bytes_.load(std::memory_order_relaxed) + bytes;
         if (owed < quantum_bytes) [[likely]] {
             owed_bytes_.store(owed, std::memory_order_relaxed);
             if (!state_.work_pending.load(std::memory_order_relaxed)) return false;
-            if (!state_.work_pending.exchange(false)) return false; // one thread is enough to handle it
+            if (!state_.work_pending.exchange(false)) return false; // another thread claimed the work
         }
         owed_bytes_.store(0, std::memory_order_relaxed);
         return true;
@@ -228,7 +239,7 @@ private:
 
     void wait_for_debt() {
         constexpr std::uint64_t free_of_charge = 8;
-        constexpr std::uint64_t us_least = 4'000; // short waits are added up: each wakeup costs time and may be late
+        constexpr std::uint64_t us_least = 4'000; // batch short delays, since each wakeup is costly and may be late
         constexpr std::uint64_t us_most = 20'000;
         const std::uint64_t debt = debt_in_memtables();
         if (debt <= free_of_charge) return;
@@ -240,7 +251,7 @@ private:
         state_.disk.environment.clock->sleep_for(from_us(std::min(us, us_most)));
     }
 
-    // Uses the Writer without its lock, because no other thread has the engine yet.
+    // Uses the Writer without its lock, because no other thread can access the engine yet.
     KVILT_REQUIRES(maintainer_lock)
     KVILT_UNCHECKED
     Result<void> run_overdue_work()
@@ -278,7 +289,7 @@ private:
         return {};
     }
 
-    // Does one bounded piece of the work that is due. Returns whether there is more.
+    // Runs one bounded slice of maintenance. Returns whether more work remains.
     Result<bool> slice(std::size_t bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         const detail::MutexLock lock(state_.maintainer);
         state_.work_pending.store(false, std::memory_order_relaxed);
@@ -290,18 +301,19 @@ private:
             }
             if (maintainer_.flush_due()) {
                 KVILT_TRY_ASSIGN(flushed, maintainer_.flush_slice(bytes));
-                // Without a worker, a small memtable may be full again by every slice, and compaction would starve.
+                // Without a worker, a small memtable may fill up again before every slice, which would starve
+                // compaction.
                 constexpr std::uint64_t debt_max = 8;
                 if (has_worker || !flushed || maintainer_.flush_due() || debt_in_memtables() < debt_max) return true;
             }
-            if (stopping_.load()) return false; // closing does not wait for a compaction, which is planned again later
+            if (stopping_.load()) return false; // do not delay closing; the compaction is picked again later
             return maintainer_.compact_slice(bytes);
         } else if constexpr (P::durable) {
             if (P::erases_ranges && state_.range_tombstones() != nullptr && !stopping_.load()) {
                 const detail::MutexLock writing(state_.writer);
-                if (writer_.cleaner().sweep_ranges(256)) return true; // writers wait some 50 us
+                if (writer_.cleaner().sweep_ranges(256)) return true; // blocks writers for about 50 us
             }
-            // If nothing was cleaned, release() would only take the writer lock in vain.
+            // Avoid taking the writer lock in release() if nothing was cleaned.
             if (state_.retired_bytes.load(std::memory_order_relaxed) != 0) KVILT_TRY(release_cleaned());
         }
         return false;
@@ -315,8 +327,8 @@ private:
         return {};
     }
 
-    // After many erases in a row, finds out how far the erased keys reach, a piece at a time. The first scan that comes
-    // there then need not walk over all of them.
+    // After a long series of erases, incrementally finds the extent of the erased key range, so that the first scan to
+    // reach it does not have to step over every tombstone.
     void find_empty_ranges() {
         constexpr std::size_t keys_max = 4096; // takes a fraction of a millisecond
         const auto key = state_.empty_ranges.take_erased_key();
@@ -325,7 +337,7 @@ private:
             Scan<P>::find_empty_range(state_, {*key, std::nullopt}, false, keys_max);
             Scan<P>::find_empty_range(state_, {{}, state_.empty_ranges.after(*key)}, true, keys_max);
         }
-        KVILT_CATCH(const std::bad_alloc&) { // then that scan walks over the keys
+        KVILT_CATCH(const std::bad_alloc&) { // harmless: the scan steps over the tombstones instead
         }
     }
 
@@ -348,7 +360,7 @@ private:
         return state_.disk.environment.executor->start(BoundTask{run, this});
     }
 
-    // For background threads, which hold no lock then.
+    // Called by background threads while they hold no locks.
     void report_events() {
         if constexpr (Monitored<P>) {
             state_.monitor.check_health(state_);
@@ -356,7 +368,7 @@ private:
         }
     }
 
-    // The worker's task. It lets other threads that wait for the maintainer lock go first.
+    // The worker's main loop. Between slices, it yields to threads that are waiting for the maintainer lock.
     void work() {
         const std::size_t calls_before = wake_calls_.load();
         for (;;) {
@@ -372,12 +384,12 @@ private:
         }
     }
 
-    // Whether the log may get another file. A store that is cleaned gets none while cleaned segments wait to be freed,
-    // because it must stay within twice its live data.
+    // Whether the WAL may allocate another file. A store that uses log cleaning must stay within twice the size of its
+    // live data, so it does not grow while cleaned segments are waiting to be freed.
     bool may_grow() const { return P::tables || state_.retired_bytes.load(std::memory_order_relaxed) == 0; }
 
-    // When nothing is due: does work that would otherwise slow down readers, until there is a write or a call of
-    // wake(). Next to a writer it would take the processor away from it. Returns whether something is due now.
+    // Uses idle time for work that would otherwise slow down readers. Stops at the next write or wake(), so that it
+    // does not compete with writers for the CPU. Returns whether it started a compaction.
     bool run_idle_work(std::size_t calls_before) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if constexpr (P::tables) {
             const std::size_t owed_before = owed_bytes_.load(std::memory_order_relaxed);
@@ -393,14 +405,14 @@ private:
                 more = maintainer_.check_ahead(check_slice_bytes);
                 if (!more) record_result(more);
             }
-            state_.epochs.collect(); // frees what was still being read when the last jobs replaced it
+            state_.epochs.collect(); // free replaced data that readers were still using when the last jobs finished
             const detail::MutexLock lock(state_.maintainer);
             return reads_between_checks_ != 0 && maintainer_.compact_for_reads();
         }
         return false;
     }
 
-    // The timer's task. The worker cannot do it, because a compaction may keep it busy for long.
+    // The timer's task. It needs its own thread, because a compaction can keep the worker busy for a long time.
     void sync_now() {
         const std::lock_guard lock(state_.syncer);
         if (state_.log->synced() == state_.log->end() || !state_.health.check_no_failure()) return;
@@ -415,7 +427,7 @@ private:
     std::unique_ptr<Worker> timer_{}; // with Sync::interval
     Count owed_bytes_{0};
     Count owed_us_{0};
-    mutable Count wake_calls_{0}; // of wake()
+    mutable Count wake_calls_{0}; // the number of wake() calls
     typename P::Threads::template Atomic<bool> stopping_{false};
     [[no_unique_address]] mutable detail::CheckedMutex<typename P::Threads::Mutex> error_mutex_{};
     std::optional<Error> last_error_ KVILT_GUARDED_BY(error_mutex_){};

@@ -1,4 +1,4 @@
-// A cache of checked and unpacked blocks, for all table files of one store.
+// A cache of verified, decompressed blocks, shared by all SSTables of a store.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -21,9 +21,9 @@ struct BlockCacheStats {
     std::uint64_t misses = 0;
 };
 
-// Evicts with SIEVE: blocks queue in the order of their insertion, and a hit only sets the block's bit. To evict, a
-// hand walks from the oldest block to the newest, clears the bits that it finds set, and removes the first block
-// without one. So a scan does not displace blocks that are read often. Sharded; thread-safe under threads::Many.
+// Uses SIEVE eviction. Blocks are queued in insertion order, and a hit only sets the block's visited bit. To evict, a
+// hand sweeps from the oldest block to the newest, clearing visited bits, and removes the first unvisited block. A scan
+// therefore does not displace hot blocks. The cache is sharded, and is thread-safe under threads::Many.
 //
 // Resident indexes and filters (see cached_metadata.hpp) count against the same budget, through reservations. Optional
 // reservations are granted up to half of the budget. Mandatory ones are always granted, and blocks always get an
@@ -40,8 +40,7 @@ public:
         friend bool operator==(const Key&, const Key&) = default;
     };
 
-    // Keeps a block in memory, even after the cache has evicted it. Each object is for one thread at a time; copies are
-    // independent.
+    // Keeps a block in memory even after it is evicted. A Pin is not thread-safe, but its copies are independent.
     class Pin {
     public:
         Pin() = default;
@@ -61,7 +60,7 @@ public:
 
     private:
         friend BlockCache;
-        explicit Pin(Block* block) noexcept : block_(block) {} // takes over one reference
+        explicit Pin(Block* block) noexcept : block_(block) {} // adopts one reference
         Block* block_ = nullptr;
     };
 
@@ -103,8 +102,8 @@ public:
         bool charged_ = false;
     };
 
-    // `bytes_max` limits the blocks in the cache, with their overhead, plus the charged reservations. It does not count
-    // evicted blocks that are still pinned.
+    // `bytes_max` limits the size of the cached blocks, including overhead, plus the charged reservations. Evicted
+    // blocks that are still pinned do not count.
     explicit BlockCache(std::size_t bytes_max)
         : shards_(Threads::many ? std::clamp<std::size_t>(bytes_max / shard_bytes_min, 1, shards_max) : 1),
           bytes_max_(bytes_max) {}
@@ -131,16 +130,16 @@ public:
         return Pin(block);
     }
 
-    // Allocates a block that is not in the cache yet. `data` is set to its bytes, 8-byte aligned, for the caller to
-    // fill. Throws std::bad_alloc.
+    // Allocates a block without inserting it, and points `data` at its 8-byte-aligned buffer for the caller to fill.
+    // Throws std::bad_alloc.
     static Pin allocate(std::size_t bytes, char*& data) {
         Block* const block = new (::operator new(sizeof(Block) + bytes)) Block(bytes);
         data = block->data();
         return Pin(block);
     }
 
-    // Inserts a filled block; `view` refers to its bytes. Returns the block that the cache has for this key, which may
-    // come from another thread. A block that is too large for the cache is returned but not inserted.
+    // Inserts a filled block, whose bytes `view` refers to. If another thread has already inserted this key, returns
+    // that block instead. A block that is too large for the cache is returned without being inserted.
     Pin insert(const Key& key, Pin pin, const BlockView& view) {
         Block* const block = pin.block_;
         block->key = key;
@@ -202,7 +201,7 @@ private:
         std::size_t charge() const noexcept { return sizeof(Block) + bytes + block_overhead; }
 
         typename Threads::template Atomic<std::uint32_t> references{1};
-        bool visited = false; // this and the links are guarded by the shard's mutex
+        bool visited = false; // the shard's mutex guards this flag and the links
         Key key{};
         std::uint64_t hash = 0;
         std::size_t bytes;
@@ -269,7 +268,7 @@ private:
         }
 
         mutable typename Threads::Mutex mutex;
-        std::vector<Block*> buckets{}; // their number is a power of two
+        std::vector<Block*> buckets{}; // the size is a power of two
         Block* oldest = nullptr;
         Block* newest = nullptr;
         Block* hand = nullptr;

@@ -57,7 +57,7 @@ public:
         index_memory_ = blocks.cache().reserve(index_bytes(parts.footer));
     }
 
-    // Reads and verifies filter, index and properties. Sets `view` if the filter is resident.
+    // Reads and verifies the filter, index and properties. Sets `view` if the filter is resident.
     Result<void> load(const TableFile& file, FileParts& parts, Blocks& blocks, View& view) {
         const std::size_t bytes = section_bytes(parts.footer);
         Reservation memory = can_page ? blocks.cache().try_reserve(bytes) : blocks.cache().reserve(bytes);
