@@ -119,15 +119,6 @@ public:
     // Plans to merge all files into one run, at the first level that is large enough to hold it.
     KVILT_DECL std::optional<CompactionPlan> pick_everything() const;
 
-    // Plans to merge all files into the oldest run, which lets the job free that run's files piece by piece. Files that
-    // overlap no other file are moved. Requires at least one run.
-    KVILT_DECL CompactionPlan pick_into_oldest_run() const;
-
-    // Returns whether `garbage_bytes` of overwritten records would exceed the space amplification goal: a quarter of
-    // the live bytes, and at least half of `level_bytes_base`, because run limits alone keep small stores small enough.
-    // The goal applies only to lazy leveling, whose upper levels have no size limits.
-    KVILT_DECL bool exceeds_space_goal(std::uint64_t garbage_bytes) const noexcept;
-
     // Plans a read-triggered compaction, given that `reads` lookups have each searched every run.
     //
     // Merging n runs into one would have saved each of those lookups n - 1 searches. A merge counts as worthwhile if it

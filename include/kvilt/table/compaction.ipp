@@ -79,24 +79,6 @@ KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_everything() con
     return plan;
 }
 
-KVILT_DECL CompactionPlan CompactionPicker::pick_into_oldest_run() const {
-    CompactionPlan plan = *pick_everything();
-    plan.rewrite = false;
-    if (last() != 0 && levels_[last()].runs == 1) { // otherwise the output needs a level of its own
-        plan.level = last();
-        plan.run = runs_.back().run;
-    }
-    return plan;
-}
-
-KVILT_DECL bool CompactionPicker::exceeds_space_goal(std::uint64_t garbage_bytes) const noexcept {
-    if (shape_.runs_upper == 1 || shape_.runs_last != 1 || runs_.size() < 2) return false;
-    std::uint64_t bytes = 0;
-    for (std::uint32_t level = 0; level < level_count_; ++level) bytes += levels_[level].bytes;
-    garbage_bytes = std::min(garbage_bytes, bytes - bytes_of(runs_.back())); // the oldest run overwrites nothing
-    return garbage_bytes >= shape_.level_bytes_base / 2 && garbage_bytes > (bytes - garbage_bytes) / 4;
-}
-
 KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_for_reads(std::uint64_t reads) const {
     std::uint64_t runs = 0;
     std::uint64_t entries = 0;
@@ -107,7 +89,11 @@ KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_for_reads(std::u
         if (levels_[level].runs != 0 && runs > 1 && reads >= entries / (runs - 1)) paid = level;
     }
     if (!paid) return std::nullopt;
-    if (*paid == last()) return pick_into_oldest_run();
+    if (*paid == last()) {
+        auto plan = pick_everything();
+        plan->rewrite = false;
+        return plan;
+    }
     CompactionPlan plan{.level = *paid};
     for (const RunBounds& run : runs_)
         if (run.level <= *paid) add_all(plan, run);

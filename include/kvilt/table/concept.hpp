@@ -133,10 +133,6 @@ struct TableStats {
 /// unfinished job deletes its output. A job may drop a tombstone only if its inputs include every older run that might
 /// contain the key. In the following calls, `snapshots` is an ascending `std::vector<Sequence>`.
 ///
-/// After each unfinished step of a compaction, the engine calls `Result<TableEdit> take_finished()`. It returns a part
-/// of the result that is synced and can be applied early to free space, or an empty edit; `edit()` then omits that
-/// part. The `std::uint64_t bytes_written()` of a finished compaction covers all parts.
-///
 /// - `Result<TableEdit> flush(Source& source, snapshots)` writes a new run at level 0 and syncs the files and the
 ///   directory. The source has `valid()`, `next()` and `record()`, and yields its records in the same order as a
 ///   cursor. The flush keeps the newest record of each key, and the newest record visible to each snapshot.

@@ -161,26 +161,6 @@ TEST_CASE("reads trigger a merge once the extra lookups equal the entries to rew
     }
 }
 
-TEST_CASE("lazy leveling merges into the oldest run when overwritten bytes exceed a quarter of the live bytes") {
-    Layout layout;
-    layout.add(0, 11, "a", "z", 500);
-    layout.add(1, 10, "a", "z", 1000);
-    layout.add(2, 9, "a", "z", 3500);
-    CHECK(!layout.picker(lazy).exceeds_space_goal(1000));
-    CHECK(layout.picker(lazy).exceeds_space_goal(1001));
-    CHECK(!layout.picker(leveled).exceeds_space_goal(1500));
-    CHECK(!layout.picker(tiered).exceeds_space_goal(1500));
-    const CompactionPlan plan = layout.picker(lazy).pick_into_oldest_run();
-    CHECK(plan.level == 2);
-    CHECK(plan.run == 9);
-    CHECK(plan.inputs.size() == 3);
-
-    layout = {}; // a small store is left to the run limits
-    layout.add(0, 11, "a", "z", 499);
-    layout.add(1, 10, "a", "z", 499);
-    CHECK(!layout.picker(lazy).exceeds_space_goal(1000));
-}
-
 TEST_CASE("an oversized last level moves down whole and its old level can then hold several runs") {
     Layout layout;
     layout.add(1, 9, "a", "m", 600);

@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
-#include <string>
 #include <utility>
 #include <vector>
 
@@ -18,16 +17,6 @@ namespace kvilt::table {
 // Merges the input files that overlap. A file that overlaps no other input is normally moved to the output level
 // without being rewritten (a trivial move). Reads and flushes continue while the job runs. The directory must outlive
 // the job. Not thread-safe.
-//
-// A job that merges into an existing run is incremental. It works through that run in *pieces* of about two files, and
-// the caller may replace each piece with its outputs right away instead of keeping both on disk until the end.
-//
-// 1. An output file ends where a piece ends, so installed outputs never overlap the run's remaining files.
-// 2. Inputs from newer runs stay until the final edit. They shadow every record that the outputs took from them, and
-//    still hold the tombstones that the outputs dropped. Reads therefore see the same data after every piece, and it is
-//    safe to abandon the job or to crash at any point.
-// 3. Until the final edit, a record may exist in two runs. Merges order records by sequence number, and Retention drops
-//    the duplicate.
 template <class TableDirectory>
 class CompactionJob {
 public:
@@ -45,39 +34,21 @@ public:
     }
 
     // Processes about `bytes_budget` bytes of records, and syncs each file that it completes. Returns true once the
-    // outputs are complete and durable. After an error the job must be destroyed, which deletes any outputs that
-    // take_finished() has not returned.
+    // outputs are complete and durable. After an error the job must be destroyed, which deletes its outputs.
     [[gnu::noinline]] Result<bool> step(std::size_t bytes_budget) {
         if (failed_)
             return failure(Errc::closed, "compact SSTables", "this compaction job has already failed: plan a new one");
         if (done_) return true;
-        at_piece_end_ = false;
         auto result = work(bytes_budget);
         failed_ = !result;
         return result;
     }
 
-    // If the last step completed a piece, returns an edit that replaces the finished pieces with their durable outputs.
-    // Otherwise returns an empty edit. The caller must apply the edit or destroy the job.
-    [[gnu::noinline]] Result<TableEdit> take_finished() {
-        TableEdit finished;
-        if (!std::exchange(at_piece_end_, false)) return finished;
-        KVILT_TRY(directory_->sync());
-        finished.removed.swap(replaced_);
-        for (const std::uint64_t number : finished.removed) std::erase(edit_.removed, number);
-        writer_.release_to(finished);
-        bytes_taken_ += finished.bytes_written();
-        return finished;
-    }
-
-    // The results of the finished job. The edit omits everything that take_finished() has already returned.
+    // The result of the finished job.
     TableEdit edit() const { return edit_; }
-    std::uint64_t bytes_written() const noexcept { return bytes_taken_ + edit_.bytes_written(); }
     std::uint64_t run() const noexcept { return run_; } // the output run
 
 private:
-    using Merge = kvilt::detail::Merge<RunCursor<Reader>>;
-
     // A range of overlapping files within the sorted inputs. Most sets contain a single file.
     struct OverlapSet {
         std::size_t begin;
@@ -85,13 +56,6 @@ private:
         Bytes key_last; // the largest key in the set
         bool small;     // a single file under a quarter of the maximum file size
         bool merge;
-    };
-
-    // Consecutive inputs from the output run.
-    struct Piece {
-        std::vector<std::uint64_t> files{};
-        std::uint64_t bytes = 0;
-        std::string key_last{};
     };
 
     // Sorts the inputs by key, finds which of them overlap, and decides which files to merge and which to move.
@@ -120,7 +84,7 @@ private:
             const bool joins =
                 at != 0 && overlap_sets[at - 1].merge &&
                 !target_file_between(version, overlap_sets[at - 1].key_last, inputs[overlap_set.begin].first);
-            if (overlap_set.merge && !joins) groups_.emplace_back();
+            if (overlap_set.merge && !joins) group_begins_.push_back(merged_.size());
             for (std::size_t input = overlap_set.begin; input < overlap_set.end; ++input)
                 overlap_set.merge ? merge(inputs[input]) : move(inputs[input]);
         }
@@ -156,10 +120,8 @@ private:
         return file.tombstones != 0 || !reader.single_version() || file.bytes < file_bytes_max_ / 2;
     }
 
-    bool in_output_run(const OpenFile<Reader>& file) const noexcept { return file.level == level_ && file.run == run_; }
-
     void move(const OpenFile<Reader>& file) {
-        if (in_output_run(file)) return;
+        if (file.level == level_ && file.run == run_) return;
         edit_.removed.push_back(file.reader->file().number);
         edit_.added.push_back(file.reader->file());
         edit_.added.back().level = level_;
@@ -167,15 +129,8 @@ private:
     }
     void merge(const OpenFile<Reader>& file) {
         edit_.removed.push_back(file.reader->file().number);
-        groups_.back().push_back(file);
-        if (!in_output_run(file)) return;
-        if (pieces_.empty() || is_full(pieces_.back())) pieces_.emplace_back();
-        pieces_.back().files.push_back(file.reader->file().number);
-        pieces_.back().bytes += file.reader->file().bytes;
-        pieces_.back().key_last = file.last;
+        merged_.push_back(file);
     }
-    // The last output of a piece is usually a short file, so smaller pieces would raise the number of files.
-    bool is_full(const Piece& piece) const noexcept { return piece.bytes >= file_bytes_max_ + file_bytes_max_ / 2; }
 
     Result<bool> work(std::size_t bytes_budget) {
         constexpr std::size_t record_bytes = 16; // estimated overhead per record
@@ -187,10 +142,6 @@ private:
                 continue;
             }
             const Record record = merge_.record();
-            if (next_piece_ + 1 < pieces_.size() && record.key > Bytes(pieces_[next_piece_].key_last)) [[unlikely]] {
-                KVILT_TRY(end_piece(std::string(record.key)));
-                return false;
-            }
             spent += record_bytes + record.key.size() + record.cell.stamp.size() + record.cell.value.size();
             KVILT_TRY(writer_.add(record));
             merge_.next();
@@ -199,41 +150,24 @@ private:
     }
 
     bool open_group() {
-        if (next_group_ == groups_.size()) return false;
-        merge_ = Merge({});
-        merging_ = std::move(groups_[next_group_++]);
-        sort_files<Reader>(merging_, OpenFile<Reader>::by_run);
-        open_merge();
-        merge_.seek_first();
-        return true;
-    }
-
-    // Closes the piece's files so that they can be deleted, and resumes the merge at `next_key` without them.
-    [[gnu::noinline]] Result<void> end_piece(const std::string& next_key) {
-        KVILT_TRY(writer_.finish_file());
-        const Piece& piece = pieces_[next_piece_++];
-        for (const std::uint64_t number : piece.files) replaced_.push_back(number);
-        merge_ = Merge({});
-        std::erase_if(merging_, [&](const OpenFile<Reader>& file) { return file.last < Bytes(next_key); });
-        open_merge();
-        merge_.seek(next_key);
-        at_piece_end_ = true;
-        return {};
-    }
-
-    void open_merge() {
-        const std::span<const OpenFile<Reader>> files(merging_);
+        if (next_group_ == group_begins_.size()) return false;
+        const std::size_t begin = group_begins_[next_group_++];
+        const std::size_t end = next_group_ == group_begins_.size() ? merged_.size() : group_begins_[next_group_];
+        const std::span<OpenFile<Reader>> files(merged_.data() + begin, end - begin);
+        sort_files<Reader>(files, OpenFile<Reader>::by_run);
         std::vector<RunCursor<Reader>> sources;
         for (std::size_t run = 0, next = 0; run < files.size(); run = next) {
             while (next < files.size() && files[next].same_run(files[run])) ++next;
             sources.emplace_back(files.subspan(run, next - run),
                                  reads::CacheUse::bypass); // avoid polluting the block cache
         }
-        merge_ = Merge(std::move(sources));
+        merge_ = kvilt::detail::Merge<RunCursor<Reader>>(std::move(sources));
+        merge_.seek_first();
+        return true;
     }
 
     Result<bool> complete() {
-        if (!groups_.empty()) KVILT_TRY(directory_->sync());
+        if (!merged_.empty()) KVILT_TRY(directory_->sync());
         writer_.release_to(edit_);
         done_ = true;
         return true;
@@ -247,15 +181,10 @@ private:
     TableEdit edit_{};
     // The inputs to merge, grouped by ascending key range. These references keep the files open if the Version is
     // freed.
-    std::vector<std::vector<OpenFile<Reader>>> groups_{};
+    std::vector<OpenFile<Reader>> merged_{};
+    std::vector<std::size_t> group_begins_{}; // the index in merged_ at which each group starts
     std::size_t next_group_ = 0;
-    std::vector<OpenFile<Reader>> merging_{}; // the current group, which merge_ reads
-    Merge merge_{{}};
-    std::vector<Piece> pieces_{}; // in key order; the last one ends with the job
-    std::size_t next_piece_ = 0;
-    std::vector<std::uint64_t> replaced_{}; // files of finished pieces, until take_finished() returns them
-    std::uint64_t bytes_taken_ = 0;
-    bool at_piece_end_ = false;
+    kvilt::detail::Merge<RunCursor<Reader>> merge_{{}};
     bool done_ = false;
     bool failed_ = false;
 };

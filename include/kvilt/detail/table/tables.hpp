@@ -18,38 +18,6 @@
 
 namespace kvilt::table {
 
-// Estimates how much space overwritten records take.
-//
-// File sizes cannot distinguish overwrites from new keys, and compacting new keys frees nothing. This function
-// therefore samples keys at even byte intervals from every run but the oldest, and looks each key up in the older runs.
-// It assumes that a record is as large as the version it replaces. An unreadable sample counts as a new key, and the
-// error is left for the read or compaction that needs the block. Requires at least one run.
-// docs/decisions/0068-space-amplification-goal.md
-template <class Reader>
-std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
-    constexpr std::uint64_t samples = 128; // a standard error of at most 4.5 % of the sampled runs
-    std::uint64_t upper_bytes = 0;
-    for (std::size_t at = 0; at < version.bounds(version.runs() - 1).begin; ++at)
-        upper_bytes += version.files()[at].bytes;
-    const std::uint64_t stride = upper_bytes / samples + 1;
-    std::uint64_t garbage_bytes = 0;
-    std::uint64_t offset = stride / 2;
-    for (std::size_t run = 0; run + 1 < version.runs(); ++run)
-        for (const OpenFile<Reader>& file : version.files_of(run)) {
-            const Reader& reader = *file.reader;
-            for (; offset < reader.file().bytes; offset += stride) {
-                typename Reader::Cursor cursor(reader, reads::CacheUse::bypass);
-                cursor.seek(reader.key_near(offset));
-                if (!cursor.valid()) continue;
-                typename Reader::Found older;
-                if (const auto hit = version.find_below(run, cursor.record().key, older); hit && *hit)
-                    garbage_bytes += stride;
-            }
-            offset -= reader.file().bytes;
-        }
-    return garbage_bytes;
-}
-
 // Implements the interface in table/concept.hpp. The SSTables are grouped into sorted runs, and the runs into levels. A
 // Version is an immutable list of those runs. A flush, compaction or bulk load writes new files and describes the
 // change in a TableEdit. The caller passes the edit to prepare(), appends it to the manifest, and then calls install().
@@ -111,7 +79,6 @@ public:
         Files removed_files;
         Files unchecked;
         std::vector<std::uint64_t> newly_listed; // files that the edit adds to the manifest for the first time
-        std::uint64_t flushed_bytes = 0;         // the size of the newly listed files in level 0
     };
     [[gnu::noinline]] Prepared prepare(const TableEdit& edit) {
         Prepared prepared{.version = nullptr, .removed_files = {}, .unchecked = unchecked_, .newly_listed = {}};
@@ -120,7 +87,6 @@ public:
         for (const TableFile& file : edit.added) {
             if (move_file(file.number, directory_.pending, files)) {
                 prepared.newly_listed.push_back(file.number);
-                if (file.level == 0) prepared.flushed_bytes += file.bytes;
                 if (checks_ahead) prepared.unchecked.push_back(files.back());
             } else { // the file only moves to another level or run
                 move_file(file.number, prepared.removed_files, files);
@@ -140,7 +106,6 @@ public:
         current_ = prepared.version.release();
         unchecked_.swap(prepared.unchecked);
         next_unchecked_block_ = 0;
-        garbage_bytes_max_ += prepared.flushed_bytes;
         assert(check_runs());
         return current_;
     }
@@ -182,8 +147,7 @@ public:
                                                 const RangeTombstonesPtr& erased = nullptr) {
         const CompactionPicker picker = version.picker(shape_);
         if (everything && fully_compacted(version, snapshots, erased)) return nullptr;
-        auto plan = everything ? picker.pick_everything() : pick_for_space(version, picker);
-        if (!plan) plan = picker.pick();
+        auto plan = everything ? picker.pick_everything() : picker.pick();
         if constexpr (Retention::expires) {
             if (!plan) plan = picker.pick_expired(snapshots.expired_until);
         }
@@ -334,15 +298,6 @@ private:
         return {};
     }
 
-    // Takes priority over the run limits, because compacting the upper levels first would only write their data an
-    // extra time. Samples the files only if enough data has been flushed since the last estimate to exceed the goal.
-    std::optional<CompactionPlan> pick_for_space(const Version& version, const CompactionPicker& picker) {
-        if (!picker.exceeds_space_goal(garbage_bytes_max_)) return std::nullopt;
-        garbage_bytes_max_ = estimate_garbage_bytes(version);
-        if (!picker.exceeds_space_goal(garbage_bytes_max_)) return std::nullopt;
-        return picker.pick_into_oldest_run();
-    }
-
     bool fully_compacted(const Version& version, const Snapshots& snapshots, const RangeTombstonesPtr& erased) const {
         if (version.runs() == 0) return true;
         if (version.runs() > 1) return false;
@@ -366,8 +321,6 @@ private:
     Files unchecked_;                      // newly written files whose blocks are not all verified yet
     std::size_t next_unchecked_block_ = 0; // the next block to verify in unchecked_.back()
     FullCompaction last_full_compaction_{};
-    // The last estimate of overwritten bytes, plus the bytes flushed since. Unbounded until the first estimate.
-    std::uint64_t garbage_bytes_max_ = std::uint64_t{1} << 62;
 };
 
 } // namespace kvilt::table

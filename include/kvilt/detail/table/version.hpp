@@ -122,12 +122,6 @@ public:
         return find_from(0, {key, at}, found);
     }
 
-    // Like find() for the newest version, but searches only the runs that are older than `run`.
-    template <class Found>
-    Result<bool> find_below(std::size_t run, Bytes key, Found& found) const {
-        return find_from(run + 1, {key, sequence_max}, found);
-    }
-
     // find() split into steps for batched lookups. Each step reads the data that the previous step prefetched. The key
     // and the Version must outlive the search.
     class Search {

@@ -113,13 +113,6 @@ public:
             auto done = job->step(1 + random_.below(20'000));
             if (!done) return done.error().message();
             if (*done) break;
-            const auto finished = job->take_finished();
-            if (!finished) return finished.error().message();
-            if (!finished->empty()) {
-                apply(*finished);
-                if (auto wrong = compare(); !wrong.empty()) return wrong;
-                if (!everything && random_.one_in(4)) return {};
-            }
             if (!everything && random_.one_in(40)) return {};
             if (!everything && random_.one_in(20)) { // writes continue during a compaction
                 write(random_.below(50), 20);

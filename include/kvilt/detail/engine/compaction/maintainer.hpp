@@ -89,14 +89,11 @@ public:
         auto done = job->step(bytes);
         if (!done) return compaction_failed(std::move(done).error());
         if (!*done) {
-            auto finished = job->take_finished();
-            if (!finished) return compaction_failed(std::move(finished).error());
-            if (!finished->empty()) KVILT_TRY(commit_edit({.tables = std::move(*finished)}, nullptr));
             job_ = std::move(job);
             return true;
         }
         KVILT_TRY(commit_edit({.tables = job->edit()}, nullptr));
-        timer.finish([&] { return job->bytes_written(); });
+        timer.finish([&] { return job->edit().bytes_written(); });
         restart_read_count();
         state_.counters.compactions.fetch_add(1, std::memory_order_relaxed);
         KVILT_TRY(drop_erased_files());
