@@ -70,29 +70,14 @@ struct ValueCodec<T> {
     /// @retval Errc::incompatible `bytes` has a different schema hash, or none.
     /// @retval Errc::corruption The schema hash matches, but the value is malformed.
     static Result<T> decode(Bytes bytes) {
-        T value{};
-        KVILT_TRY(decode_into(bytes, value));
-        return value;
-    }
-
-    /// Like decode(), but fills in `value`, which saves moving the result. After an error, `value` is unspecified.
-    ///
-    /// @retval Errc::incompatible `bytes` has a different schema hash, or none.
-    /// @retval Errc::corruption The schema hash matches, but the value is malformed.
-    static Result<void> decode_into(Bytes bytes, T& value) {
         typed::ValueReader from(bytes);
         const auto stored = from.fixed<std::uint32_t>();
-        const bool matches = from.ok() && (stored == schema || stored == unnamed_schema);
-        if (matches && typed::ValuePart<T>::read(from, value) && from.done()) [[likely]]
-            return {};
+        if (!from.ok() || (stored != schema && stored != unnamed_schema))
+            return typed::schema_mismatch(typed::shape_of<T>());
+        T value{};
+        if (typed::ValuePart<T>::read(from, value) && from.done()) return value;
         if (from.error) return detail::take_error(*from.error);
-        return decode_failure(matches, bytes.size());
-    }
-
-private:
-    [[gnu::cold, gnu::noinline]] static std::unexpected<Error> decode_failure(bool matches, std::size_t bytes) {
-        const std::string shape = typed::shape_of<T>();
-        return matches ? typed::malformed_value(bytes, shape) : typed::schema_mismatch(shape);
+        return typed::malformed_value(bytes.size(), typed::shape_of<T>());
     }
 };
 

@@ -10,7 +10,6 @@
 #include <iterator>
 #include <memory>
 #include <optional>
-#include <tuple>
 #include <type_traits>
 #include <utility>
 
@@ -44,13 +43,6 @@ Result<T> decode_value(Bytes bytes) {
 }
 
 namespace detail {
-
-// Whether the codec of `T` can decode a value directly into its final place. Only the built-in codec does.
-template <class T>
-concept DecodesInPlace = requires(Bytes bytes, T& value) {
-    typename ValueCodec<T>::BuiltIn;
-    ValueCodec<T>::decode_into(bytes, value);
-};
 
 // Wraps a cursor that is handed to the user, so that it fails with Errc::closed once its store is closed.
 template <Cursor Inner>
@@ -182,8 +174,6 @@ public:
                 detail::throw_handle_is_closed();
             if constexpr (std::is_void_v<Key>)
                 return decoded(decode_value<Value>(cursor.value()));
-            else if constexpr (detail::DecodesInPlace<Value>)
-                return decoded_in_place(cursor);
             else
                 return {decoded(decode_key<Key>(cursor.key())), decoded(decode_value<Value>(cursor.value()))};
         }
@@ -198,12 +188,6 @@ public:
         friend bool operator==(const BasicIterator& iterator, std::default_sentinel_t) { return iterator.done(); }
 
     private:
-        static value_type decoded_in_place(const Cursor& cursor) {
-            value_type entry(std::piecewise_construct, std::forward_as_tuple(decoded(decode_key<Key>(cursor.key()))),
-                             std::tuple<>());
-            ValueCodec<Value>::decode_into(cursor.value(), entry.second).value();
-            return entry;
-        }
         bool done() const { return range_->done_; }
 
         Pointer range_ = nullptr;

@@ -104,7 +104,9 @@ struct KeyPart<T> {
         to.append(reinterpret_cast<const char*>(&sorted), sizeof(T));
     }
     static bool read(coding::Reader& from, T& key) {
-        const auto sorted = static_cast<Bits<T>>(coding::byte_swap(from.fixed<Bits<T>>()) >> (64 - 8 * sizeof(T)));
+        Bits<T> sorted = 0;
+        for (const char byte : from.bytes(sizeof(T)))
+            sorted = static_cast<Bits<T>>((std::uint64_t{sorted} << 8) | static_cast<std::uint8_t>(byte));
         if (is_bool<T> && sorted > 1) return false;
         key = from_sortable<T>(sorted);
         return from.ok() && to_sortable(key) == sorted; // rejects -0 and non-canonical NaNs

@@ -7,7 +7,6 @@
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/core/fence.hpp>
-#include <kvilt/detail/core/small_buffer.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include <atomic>
@@ -67,15 +66,6 @@ struct UnknownIndex {
     std::shared_ptr<const typed::SchemaTree> members;
 };
 
-// The encoding of a value that has a schema. Most rows fit in the inline storage, so that a put does not allocate.
-struct EncodedRow : detail::SmallBuffer<256> {
-    template <class Value>
-    EncodedRow(std::uint32_t tag, const Value& value) {
-        coding::append(*this, tag);
-        typed::ValuePart<Value>::append(*this, value);
-    }
-};
-
 // One generation of a catalogue entry, interpreted for one program. Immutable once published.
 struct Definition {
     detail::Fence fence{};
@@ -101,10 +91,14 @@ struct Definition {
     // Encodes a value as a row of the program's schema.
     template <class Value>
     auto encode(const Value& value) const {
-        if constexpr (typed::has_schema<Value>)
-            return EncodedRow(tag, value);
-        else
+        if constexpr (typed::has_schema<Value>) {
+            std::string row;
+            ValueCodec<Value>::append(row, value);
+            set_tag(row, tag);
+            return row;
+        } else {
             return ValueBytes<Value>(value);
+        }
     }
 
     // Returns `row` merged with the unknown fields of `replaced`.
@@ -120,14 +114,10 @@ struct Definition {
     // Like encode(), but preserves the unknown fields of `replaced`.
     template <class Value>
     Result<std::string> encode_over(const Value& value, std::optional<Bytes> replaced) const {
-        if constexpr (typed::has_schema<Value>) {
-            std::string row;
-            ValueCodec<Value>::append(row, value);
-            set_tag(row, tag);
-            return keep_unknown_fields(std::move(row), replaced);
-        } else {
+        if constexpr (typed::has_schema<Value>)
+            return keep_unknown_fields(encode(value), replaced);
+        else
             return std::string(Bytes(encode(value)));
-        }
     }
 };
 
@@ -236,45 +226,24 @@ Result<Value> decode_row(const Collection& collection, Bytes stored) {
     return decode_value<Value>(upgraded);
 }
 
-// Replaces `result` with `error`. Assignment is not used, because it would require Value to be assignable.
-template <class Value>
-[[gnu::cold, gnu::noinline]] void set_error(Answer<std::optional<Value>>& result, Error& error) noexcept {
-    std::destroy_at(&result);
-    std::construct_at(&result, detail::take_error(error));
-}
-
 // Returns the value of a row, or an empty optional. This is the counterpart of read_value() for collections.
 template <class Value, class Backend>
 Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const Collection& collection,
                                       ReadAtOf<Backend> at = {}) {
-    Answer<std::optional<Value>> row; // the only object returned, so that the value is never moved
-    std::optional<std::string> stored;
-    const auto decode = [&](Bytes bytes) {
-        if (!row.has_value()) return;
-        if constexpr (detail::DecodesInPlace<Value>) {
-            auto decoded = ValueCodec<Value>::decode_into(bytes, row->emplace());
-            if (!decoded) set_error(row, decoded.error());
-        } else if (auto decoded = decode_value<Value>(bytes)) {
-            row->emplace(std::move(*decoded));
-        } else {
-            set_error(row, decoded.error());
-        }
-    };
-    auto present = detail::view_value(backend, key, at, [&](Bytes bytes) {
-        if (collection.is_plain(bytes)) [[likely]]
-            decode(bytes);
-        else // upgraded after the read, because a migration function may be slow or call the store
-            stored.emplace(bytes);
-    });
-    if (!present) {
-        set_error(row, present.error());
-    } else if (stored) [[unlikely]] {
-        if (auto upgraded = collection.upgrade(*stored))
-            decode(*upgraded);
-        else
-            set_error(row, upgraded.error());
-    }
-    return row;
+    std::optional<Result<Value>> value;
+    std::string stored;
+    KVILT_TRY_ASSIGN(present, detail::view_value(backend, key, at, [&](Bytes bytes) {
+                         if (collection.is_plain(bytes)) [[likely]]
+                             value.emplace(decode_value<Value>(bytes));
+                         else
+                             // Copy the row and upgrade it after the read, because a migration function may be slow or
+                             // call the store.
+                             stored = bytes;
+                     }));
+    if (!present) return std::optional<Value>();
+    if (!value) value.emplace(decode_row<Value>(collection, stored));
+    KVILT_TRY(*value);
+    return std::optional<Value>(std::move(**value));
 }
 
 } // namespace kvilt::collections
