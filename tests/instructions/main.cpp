@@ -14,6 +14,16 @@ void count_rings(const Keys& keys);
 
 namespace {
 
+// Costs as much as the system's clock, but its monotonic time stands still. Under callgrind an access to memory can be
+// slow enough to pass for a device read, which would make the counts depend on the machine.
+struct StoppedClock final : Clock {
+    std::chrono::microseconds monotonic_time() const override { return real.monotonic_time() * 0; }
+    WallTime wall_time() const override { return real.wall_time(); }
+    void sleep_for(Duration duration) override { real.sleep_for(duration); }
+
+    Clock& real = *Environment::system().clock;
+};
+
 template <class S>
 void scan(const std::string& name, S& store) {
     std::size_t found = 0;
@@ -39,7 +49,10 @@ void run_on_disk(const std::string& name, const std::string& directory, const Ke
     } // not closed, so that opening it replays the log
     phase(name + " recovery", [&] { (void)S::open(path).value(); });
     if constexpr (S::template has<Capability::tables>) {
-        auto store = S::open(path).value();
+        StoppedClock clock;
+        Environment environment = Environment::system();
+        environment.clock = &clock;
+        auto store = S::open(path, {}, environment).value();
         store.flush().value();
         store.compact().value();
         std::size_t bytes = 0;
