@@ -261,7 +261,7 @@ private:
         std::size_t end = 0;               // the offset in `pairs` at which this group ends
         std::vector<Sequence> sequences{}; // one for each shard
         bool one_value = false;            // if true, duplicate keys are an error
-        bool in_order = false;             // the keys are sorted and follow those of the previous group
+        bool in_order = false;             // the keys are sorted and come after the previous group's keys
         bool begun = false;                // the worker has started writing this group
     };
 

@@ -92,8 +92,8 @@ private:
         return !linearizable_(rest).empty();
     }
 
-    // What begins after the failover must be linearizable from one of the values that were there. The first operation
-    // writes this survivor at 1 us. Writes in flight start at 0 us, so they can be ordered before it, and thus be lost.
+    // Operations that start after the failover must be linearizable from some value that survived it. A synthetic first
+    // operation writes that value at 1 us. Writes in flight start at 0 us, so ordering them first models their loss.
     std::string check_rest(const Operations& operations, std::uint64_t end_us) {
         Operations rest{{.kind = Operation::Kind::write, .start_us = 1, .end_us = 1}};
         for (Operation one : operations) {
