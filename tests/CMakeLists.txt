@@ -20,7 +20,7 @@ find_package(doctest REQUIRED)
 
 add_library(kvilt_test_main OBJECT main.cpp)
 target_compile_features(kvilt_test_main PUBLIC cxx_std_23)
-target_link_libraries(kvilt_test_main PUBLIC doctest::doctest)
+target_link_libraries(kvilt_test_main PUBLIC doctest::doctest PRIVATE kvilt::kvilt)
 # Compile each assertion to a single call instead of a try block. An exception thrown inside an assertion still fails
 # the test case, but also ends it.
 target_compile_definitions(kvilt_test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS)

@@ -10,7 +10,10 @@ inline std::uint64_t from_environment(const char* name, std::uint64_t otherwise)
     return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
 }
 
-// Of so many crash points, failing calls, seeds or steps one is tried.
+// The default is fixed, so that a commit either always passes or always fails.
+inline std::uint64_t test_seed() { return from_environment("KVILT_SEED", 20261226); }
+
+// Tests try one in this many crash points, failing calls, seeds or steps.
 inline std::uint64_t crash_every() { return std::max<std::uint64_t>(1, from_environment("KVILT_CRASH_EVERY", 1)); }
 
 // The steps of a long random test.

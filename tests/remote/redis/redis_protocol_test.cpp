@@ -355,7 +355,7 @@ TEST_CASE("replies that no Redis server would send are rejected without using me
         REQUIRE(reader.feed(text));
         CHECK(!reader.next());
     }
-    const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device()());
+    const std::uint64_t seed = test_seed();
     CAPTURE(seed);
     std::mt19937_64 random(seed);
     for (int n = 0; n < 20'000; ++n) {
@@ -371,7 +371,7 @@ TEST_CASE("replies that no Redis server would send are rejected without using me
 }
 
 TEST_CASE("rows with the same partition key share a slot and distinct keys get distinct names") {
-    const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device()());
+    const std::uint64_t seed = test_seed();
     CAPTURE(seed);
     std::mt19937_64 random(seed);
     std::map<std::string, std::string> key_of_name;

@@ -335,11 +335,12 @@ TEST_CASE("an erased key leaves the index immediately unless a snapshot sees it 
 }
 
 TEST_CASE("an index frees its old memory when it grows and shrinks when most keys are erased") {
-    constexpr std::size_t keys = 110'000;
+    // With 110,000 keys, one hash seed in 40 needs another 2 MiB chunk.
+    constexpr std::size_t keys = 100'000;
     Store<memtable::Hash<threads::Many>> store;
     for (std::size_t i = 0; i < keys; ++i) store.put(std::to_string(i), std::string(100, 'v')).value();
     const std::size_t full = store.stats().memtable_bytes;
-    CHECK(full < 36 * keys); // it would be 46 if the old index still existed
+    CHECK(full < 4_MiB); // it would exceed 5 MiB if the old buckets still existed
     for (std::size_t i = 0; i < keys / 5 * 4; ++i) store.erase(std::to_string(i)).value();
     CHECK(store.stats().memtable_keys == keys / 5);
     CHECK(store.stats().memtable_bytes < full / 5 * 3);

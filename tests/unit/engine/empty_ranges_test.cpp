@@ -89,7 +89,7 @@ void play(S& store, std::uint64_t seed) {
 } // namespace
 
 TEST_CASE("scans are correct after any mix of erases and nearby puts") {
-    const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device{}());
+    const std::uint64_t seed = test_seed();
     SUBCASE("in a memtable") {
         test_stores::SharedInMemory store;
         play(store, seed);
@@ -129,7 +129,7 @@ TEST_CASE("cursors satisfy the laws while values expire in cached SSTables") {
 
 TEST_CASE("a scan that skips tombstones finds keys that other threads insert between them") {
     constexpr std::uint64_t workers = 3, keys = 3000;
-    const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device{}());
+    const std::uint64_t seed = test_seed();
     INFO("KVILT_SEED=", seed);
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = test_stores::SharedTree::open("store", {}, world.environment()).value();
@@ -282,7 +282,7 @@ TEST_CASE("only the first scan walks over expired keys") {
 
 TEST_CASE("scans and snapshots stay correct while runs of keys disappear and are rewritten") {
     constexpr std::uint64_t keys = 1000;
-    const std::uint64_t seed = from_environment("KVILT_SEED", std::random_device{}());
+    const std::uint64_t seed = test_seed();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);
     const auto below = [&](std::uint64_t end) { return random() % end; };

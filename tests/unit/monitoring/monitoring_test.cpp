@@ -9,6 +9,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../../from_environment.hpp"
 #include "../../stores.hpp"
 #include <algorithm>
 #include <atomic>
@@ -68,8 +69,7 @@ struct Watched {
 const WatchedTree::Options small{.memtable = {.bytes_max = 128_KiB}, .log = {.segment_bytes_min = 4096}};
 
 std::mt19937_64 seeded() {
-    const char* const given = std::getenv("KVILT_SEED");
-    const std::uint64_t seed = given != nullptr ? std::stoull(given) : std::random_device()();
+    const std::uint64_t seed = test_seed();
     MESSAGE("KVILT_SEED=", seed);
     return std::mt19937_64(seed);
 }

@@ -63,8 +63,6 @@ constexpr Shape lazy{.ratio = 8, .runs_upper = 3, .runs_last = 1, .level_bytes_b
 constexpr Shape leveled{.ratio = 10, .runs_upper = 1, .runs_last = 1, .level_bytes_base = 1000};
 constexpr Shape tiered{.ratio = 8, .runs_upper = 7, .runs_last = 7, .level_bytes_base = 1000};
 
-std::uint64_t seed() { return from_environment("KVILT_SEED", std::random_device{}()); }
-
 struct KeptVersion {
     Sequence sequence;
     Kind kind;
@@ -275,7 +273,7 @@ TEST_CASE("a tombstone is removed only when it hides nothing") {
 }
 
 TEST_CASE("all snapshots and later readers see the same values before and after versions are dropped") {
-    const std::uint64_t first = seed();
+    const std::uint64_t first = test_seed();
     for (std::uint64_t round = 0; round < 20'000; ++round) {
         std::mt19937_64 random(first + round);
         CAPTURE(first + round);

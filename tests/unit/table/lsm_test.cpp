@@ -16,8 +16,6 @@ namespace {
 
 using namespace kvilt;
 
-std::uint64_t seed() { return from_environment("KVILT_SEED", std::random_device{}()); }
-
 constexpr table::Options small{.file_bytes_max = 16_KiB, .level_bytes_base = 64_KiB, .block_bytes = 1_KiB};
 
 // Sorted records for a flush.
@@ -92,7 +90,7 @@ struct TablesFixture {
 
 template <class Lsm, ThreadsTag Threads = threads::One>
 void check_laws(std::uint64_t rounds) {
-    const std::uint64_t first = seed();
+    const std::uint64_t first = test_seed();
     for (std::uint64_t round = fewer_if_sanitized(rounds); round > 0; --round) {
         MemoryWorld world;
         const std::string wrong = laws::check_table<Lsm, Threads>(context_in(world), small, "/link", first + round - 1);

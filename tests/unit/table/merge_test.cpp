@@ -75,8 +75,6 @@ private:
     Record ahead_{};
 };
 
-std::uint64_t seed() { return from_environment("KVILT_SEED", std::random_device{}()); }
-
 struct Sources {
     std::vector<std::vector<Item>> each;
     std::vector<Item> all;
@@ -119,7 +117,7 @@ bool at(const kvilt::detail::Merge<Source>& merge, const Item& item) {
 } // namespace
 
 TEST_CASE_TEMPLATE("a merge returns all records in order in both directions", Source, VectorSource, LookAheadSource) {
-    const std::uint64_t first = seed();
+    const std::uint64_t first = test_seed();
     for (std::uint64_t round = 0; round < 400; ++round) {
         std::mt19937_64 random(first + round);
         CAPTURE(first + round);
@@ -142,7 +140,7 @@ TEST_CASE_TEMPLATE("a merge returns all records in order in both directions", So
 
 TEST_CASE_TEMPLATE("a merge with random seeks in both directions agrees with a sorted vector", Source, VectorSource,
                    LookAheadSource) {
-    const std::uint64_t first = seed();
+    const std::uint64_t first = test_seed();
     for (std::uint64_t round = 0; round < 300; ++round) {
         std::mt19937_64 random(first + round);
         CAPTURE(first + round);

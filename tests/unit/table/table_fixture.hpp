@@ -40,7 +40,7 @@ using Zstd = compression::Zstd;
 using Zstd = compression::None;
 #endif
 
-inline std::uint64_t seed_of_run() { return from_environment("KVILT_SEED", std::random_device{}()); }
+inline std::uint64_t seed_of_run() { return test_seed(); }
 
 struct OwnedRecord {
     std::string key{};

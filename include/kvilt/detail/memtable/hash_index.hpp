@@ -6,21 +6,14 @@
 #include <kvilt/detail/core/node_pool.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
-#include <kvilt/detail/env/posix_random.hpp>
 #include <kvilt/detail/memtable/hash_bucket.hpp>
+#include <kvilt/detail/memtable/hash_seed.hpp>
 #include <kvilt/memtable/concept.hpp>
 
 #include <cassert>
 #include <limits>
 
 namespace kvilt::memtable::detail {
-
-// Returns a random seed that is fixed for the life of the process. Without knowing it, an attacker cannot choose keys
-// that collide. Nothing on disk depends on the seed.
-inline std::uint64_t process_seed() {
-    static const std::uint64_t seed = kvilt::detail::PosixRandom().next();
-    return seed;
-}
 
 // Supports one writer and any number of lock-free readers. In-place changes never make a reader miss a key. To grow,
 // split or shrink a bucket, the writer builds a copy and publishes it in the directory. If `CountsUses` is set, find()
