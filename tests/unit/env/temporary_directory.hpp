@@ -34,6 +34,4 @@ private:
     std::string path_;
 };
 
-inline std::uint64_t test_seed() { return from_environment("KVILT_SEED", 20'240'607); }
-
 } // namespace kvilt
