@@ -75,6 +75,18 @@ struct LogState {
         return nullptr;
     }
 
+    /// Returns whether this state already records exactly `segments`, in order, as durable up to their ends.
+    bool describes(const std::vector<SealedSegment>& segments) const noexcept {
+        const bool has_reopened = reopened.number == unlisted_from;
+        if (!freed.empty() || segments.size() != sealed.size() + (has_reopened ? 1 : 0)) return false;
+        for (std::size_t at = 0; at < segments.size(); ++at) {
+            const SealedSegment known =
+                at < sealed.size() ? sealed[at] : SealedSegment{reopened.number, reopened.offset};
+            if (segments[at].number != known.number || segments[at].end != known.end) return false;
+        }
+        return true;
+    }
+
     /// Returns whether segment `number` is listed in `freed`.
     bool is_freed(std::uint64_t number) const noexcept {
         const std::size_t at = first_index(freed.size(), [&](std::size_t one) { return freed[one] >= number; });
@@ -88,6 +100,9 @@ struct LogScan {
     bool clean = false;                    ///< Whether the log ends with a seal, which marks a clean close.
     LogPosition cut{};                     ///< The end of the valid prefix. Meaningful only if `bytes_cut > 0`.
     std::uint64_t bytes_cut = 0;           ///< The bytes to discard: the torn tail and everything after it.
+    /// Set by the caller if the manifest already records all of `segments` as durable, so `finish_recovery()` need not
+    /// sync anything. The caller must then sync the directory before it relies on a new commit being durable.
+    bool recorded = false;
 
     /// Moves the end of the valid prefix back to `position`. Recovery uses this to drop an incomplete multi-shard
     /// batch.

@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <fstream>
 #include <sys/resource.h>
+#include <system_error>
 
 using namespace kvilt;
 using namespace std::chrono_literals;
@@ -47,6 +48,45 @@ template <class S>
 S open(MemoryWorld& world, const typename S::Options& options = {}) {
     return S::open("store", options, world.environment()).value();
 }
+
+// Leaves a store with one key and a manifest that the next open can keep.
+template <class S>
+void write_and_idle(MemoryWorld& world) {
+    S store = open<S>(world);
+    store.put("old", "1").value();
+    store.close().value();
+    open<S>(world).close().value();
+}
+
+std::uint64_t changes_and_syncs(const MemoryWorld& world) {
+    std::uint64_t count = 0;
+    for (const CallKind kind :
+         {CallKind::create, CallKind::write, CallKind::sync, CallKind::rename, CallKind::sync_directory})
+        count += world.calls(kind);
+    return count;
+}
+
+std::string manifest_path(MemoryWorld& world) {
+    const std::string current = world.contents("store/CURRENT").value();
+    return "store/" + current.substr(0, current.find(' '));
+}
+
+// Counts the workers that a store starts, and can refuse to start them.
+struct CountingExecutor final : Executor {
+    explicit CountingExecutor(MemoryWorld& world)
+        : environment(world.environment()), inner(std::exchange(environment.executor, this)) {}
+
+    std::unique_ptr<Worker> start(std::function<void()> task) override {
+        if (fails) throw std::system_error(EAGAIN, std::generic_category());
+        ++started;
+        return inner->start(std::move(task));
+    }
+
+    Environment environment;
+    Executor* inner;
+    int started = 0;
+    bool fails = false;
+};
 
 // Writes one segment for each key, as version 0.6.0 did for each run.
 void write_one_segment_per_key(const std::string& directory, int keys) {
@@ -183,7 +223,7 @@ TEST_CASE_TEMPLATE("power loss at any point in a short-lived process loses no ea
     const auto options = small_segments<S>();
     const auto value = [](std::uint64_t run) { return std::string(700, static_cast<char>('a' + run % 26)); };
     auto world = std::make_unique<MemoryWorld>();
-    SeededRandom random(from_environment("KVILT_SEED", 1));
+    SeededRandom random(test_seed());
     std::vector<std::optional<std::string>> settled(3); // as the last opening has found them
     std::vector<bool> may_be_new(3);
     bool synced = false;
@@ -257,6 +297,169 @@ TEST_CASE("corruption to a reopened segment is not mistaken for a torn tail or a
     CHECK(refuses(*damage("first")));
     second.put("second", "2", {.sync = true}).value();
     CHECK(refuses(*damage("second")));
+}
+
+TEST_CASE_TEMPLATE("a process that only reads neither writes nor syncs", S, Tree, Cleaned, Unlogged) {
+    MemoryWorld world;
+    write_and_idle<S>(world);
+    const std::uint64_t before = changes_and_syncs(world);
+    for (const bool closes : {true, false, true}) {
+        S store = open<S>(world);
+        CHECK(store.get("old").value() == "1");
+        if (closes) store.close().value();
+    }
+    CHECK(changes_and_syncs(world) == before);
+}
+
+TEST_CASE("a missing segment is detected after a process that only read") {
+    MemoryWorld world;
+    write_and_idle<Tree>(world);
+    world.files().remove("store/log-000001").value();
+    CHECK(Tree::open("store", {}, world.environment()).error() == Errc::corruption);
+}
+
+TEST_CASE("a manifest is replaced if it is damaged or has a torn edit") {
+    MemoryWorld world;
+    write_and_idle<Tree>(world);
+    const std::string path = manifest_path(world);
+    SUBCASE("damaged") { world.flip(path, 100, 1).value(); }
+    SUBCASE("torn") { world.flip(path, 4000, 1).value(); }
+    CHECK(open<Tree>(world).get("old").value() == "1");
+    CHECK(manifest_path(world) != path);
+}
+
+TEST_CASE("a manifest with another hard link is not appended to") {
+    const TemporaryDirectory directory;
+    const std::string path = directory / "store";
+    Tree first = Tree::open(path).value();
+    first.put("old", "1").value();
+    first.close().value();
+    Tree::open(path).value().close().value();
+    std::filesystem::create_hard_link(path + "/manifest-000003", directory / "link");
+    Tree::open(path).value().close().value();
+    CHECK_FALSE(std::filesystem::exists(path + "/manifest-000003"));
+}
+
+TEST_CASE_TEMPLATE("the first synced write also syncs a kept manifest, CURRENT and the directory", S, Tree, Cleaned) {
+    MemoryWorld original;
+    write_and_idle<S>(original);
+    MemoryWorld world;
+    world.files().create_directory("store").value();
+    const auto names = original.files().list("store").value();
+    for (const std::string& name : names) {
+        const auto file = world.files().open("store/" + name, OpenMode::create).value();
+        file->write_at(0, original.contents("store/" + name).value()).value();
+    }
+    S store = open<S>(world);
+    REQUIRE(manifest_path(world) == manifest_path(original));
+    SUBCASE("sync") { store.put("new", "2", {.sync = true}).value(); }
+    SUBCASE("close") {
+        store.put("new", "2").value();
+        store.close().value();
+    }
+    const auto crashed = world.crash(CrashChoice::nothing_unsynced());
+    S recovered = open<S>(*crashed);
+    CHECK(recovered.get("old").value() == "1");
+    CHECK(recovered.get("new").value() == "2");
+}
+
+TEST_CASE("a failed sync of a kept manifest fails the write, and resume() recovers") {
+    MemoryWorld world;
+    write_and_idle<Tree>(world);
+    Tree store = open<Tree>(world);
+    world.inject({.kind = CallKind::sync, .path = "CURRENT"});
+    CHECK_FALSE(store.put("new", "2", {.sync = true}).has_value());
+    store.resume().value();
+    store.put("new", "3", {.sync = true}).value();
+    const auto crashed = world.crash(CrashChoice::nothing_unsynced());
+    CHECK(open<Tree>(*crashed).get("new").value() == "3");
+}
+
+TEST_CASE("a synced write succeeds if the kept manifest is replaced just before its sync") {
+    MemoryWorld world;
+    write_and_idle<CleanedWithTtl>(world);
+    const std::string kept = manifest_path(world);
+    CleanedWithTtl store = open<CleanedWithTtl>(world);
+    bool replaced = false;
+    world.on_call([&](const Call& call) {
+        if (call.kind != CallKind::open || call.path != kept || std::exchange(replaced, true)) return;
+        store.put("first TTL", "", {.expires_in = 1h}).value(); // rewrites the manifest, as another thread could
+    });
+    CHECK(store.put("new", "2", {.sync = true}).has_value());
+    world.on_call({});
+    CHECK(replaced);
+    CHECK(manifest_path(world) != kept);
+    const auto crashed = world.crash(CrashChoice::nothing_unsynced());
+    CHECK(open<CleanedWithTtl>(*crashed).get("new").value() == "2");
+}
+
+TEST_CASE("the TTL thread starts only once a store has TTLs") {
+    MemoryWorld world;
+    CountingExecutor executor(world);
+    const Environment& environment = executor.environment;
+    CleanedWithTtl store = CleanedWithTtl::open("store", {}, environment).value();
+    store.put("plain", "").value();
+    CHECK(executor.started == 1);
+    executor.fails = true;
+    CHECK(store.put("key", "", {.expires_in = 1h}).error() == Errc::io);
+    executor.fails = false;
+    store.put("key", "", {.expires_in = 1h}).value();
+    CHECK(executor.started == 2);
+    store.close().value();
+    CleanedWithTtl::open("store", {}, environment).value().close().value();
+    CHECK(executor.started == 4);
+}
+
+TEST_CASE("after a process that only read, the background thread starts once there is work") {
+    MemoryWorld world;
+    write_and_idle<CleanedWithTtl>(world);
+    CountingExecutor executor(world);
+    CleanedWithTtl store = CleanedWithTtl::open("store", {}, executor.environment).value();
+    CHECK(store.get("old").value() == "1");
+    CHECK(executor.started == 0);
+    const std::string large(64_KiB, 'v'); // enough to wake the worker
+    executor.fails = true;
+    store.put("key", large).value();
+    CHECK_FALSE(store.stats().last_error.empty());
+    executor.fails = false;
+    for (int round = 0; round < 3; ++round) {
+        store.put("key", large).value();
+        CHECK(world.run_pending() > 0);
+    }
+    CHECK(executor.started == 1);
+    CHECK(store.stats().last_error.empty());
+}
+
+TEST_CASE_TEMPLATE("synced writes survive any mix of reading and writing processes, kills and power losses", S, Tree,
+                   Cleaned) {
+    const auto options = small_segments<S>();
+    auto world = std::make_unique<MemoryWorld>();
+    SeededRandom random(test_seed());
+    const auto value = [](std::uint64_t run) { return std::to_string(run) + std::string(700, ' '); };
+    std::uint64_t durable = 0; // the last run whose write was acknowledged
+    for (std::uint64_t run = 1; run <= 2 * from_environment("KVILT_SHORT_RUNS", 300); ++run) {
+        CAPTURE(run);
+        std::unique_ptr<MemoryWorld> next;
+        const auto die = [&] {
+            if (next) return;
+            next = random.next() % 2 == 0 ? world->kill() : world->crash(CrashChoice::seeded(random.next(), 30));
+        };
+        const std::uint64_t fatal_call = 1 + random.next() % 120;
+        world->on_call([&](const Call& call) {
+            if (call.number == fatal_call) die();
+        });
+        {
+            S store = open<S>(*world, options);
+            REQUIRE(std::stoull(store.get("key").value().value_or("0")) >= durable);
+            if (random.next() % 3 == 0) {
+                store.put("key", value(run), {.sync = true}).value();
+                if (!next) durable = run;
+            }
+            if (random.next() % 2 == 0) store.close().value();
+            die();
+        }
+        world = std::move(next);
+    }
 }
 
 TEST_CASE("a manifest left behind by a killed process is deleted") {

@@ -743,7 +743,14 @@ private:
             ManifestEdit edit{.unlisted_from = log.next_number()};
             for (const SegmentNumber number : log.segments())
                 edit.sealed.push_back({number, static_cast<std::uint32_t>(log.used_bytes(number))});
-            return state_->manifest().append(edit);
+            // After a run without writes, the manifest already holds this information, and the next open can keep it.
+            Manifest& manifest = state_->manifest();
+            const LogState& known = manifest.state().log;
+            const bool same_next = log.next_number() == std::max(known.unlisted_from, known.reopened.number + 1);
+            if (last_sequence() != 0 && !manifest.edited() && !manifest.broken() && same_next &&
+                known.describes(edit.sealed))
+                return {};
+            return manifest.append(edit);
         } else if constexpr (P::tables) {
             return flush();
         } else {

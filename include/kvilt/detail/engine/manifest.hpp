@@ -8,6 +8,8 @@
 #include <kvilt/detail/engine/manifest_state.hpp>
 #include <kvilt/env/environment.hpp>
 
+#include <atomic>
+#include <cerrno>
 #include <cstring>
 #include <memory>
 #include <new>
@@ -27,6 +29,8 @@ namespace kvilt::engine {
 // 4. Each edit is written twice in a row, so that damage to one copy of the last edit is not mistaken for a torn tail.
 // 5. state() changes only after the edit is durable. Callers must not delete the files that an edit frees before then.
 // 6. After a failed write, nothing more is appended to the file. The next edit starts a new manifest.
+// 7. Older manifests are deleted only after CURRENT durably names the new one. keep() takes their absence as proof.
+// 8. rewrite() cancels the deferred syncs after the new manifest is durable and before it deletes the kept one.
 class Manifest {
 public:
     static constexpr std::uint32_t version = 3;             // the newest format; see version_of()
@@ -78,6 +82,23 @@ public:
     // Writes `state` to a new manifest, makes it durable, points CURRENT at it, and deletes the old manifest.
     KVILT_DECL Result<void> rewrite(ManifestState state);
 
+    // An alternative to rewrite() for a manifest from read(). If the file already holds exactly the bytes that
+    // rewrite() would write, prepares it for appends and returns true. Nothing is written or synced. Otherwise, or
+    // after any error, returns false, and the caller must call rewrite().
+    // docs/decisions/0073-an-idle-open-writes-nothing.md
+    KVILT_DECL bool keep(const ManifestState& state);
+
+    // Syncs the manifest, CURRENT and the directory, if keep() has deferred that. Call this before reporting a write as
+    // durable, because these files may have been copied here and never synced. Any thread may call this without a lock,
+    // even during append() or rewrite().
+    KVILT_DECL Result<void> sync_kept() const noexcept;
+
+    // Returns true if keep() has succeeded on this object.
+    bool kept() const noexcept { return unsynced_ != nullptr; }
+
+    // Returns true if append() has been called on this object.
+    bool edited() const noexcept { return edited_; }
+
     // Returns true if a failed write may have modified the file.
     bool broken() const noexcept { return broken_; }
 
@@ -119,6 +140,13 @@ private:
 
     KVILT_DECL Result<void> switch_to(std::uint32_t number, const ManifestState& state);
 
+    KVILT_DECL std::string encode_header(const ManifestState& state) const;
+
+    // Turns `edit` into a frame at `offset` followed by its duplicate, and returns the bytes of both.
+    KVILT_DECL Bytes encode_frames(EditEncoder& edit, std::uint64_t identity, std::uint64_t offset) const;
+
+    KVILT_DECL bool is_only_manifest() const;
+
     KVILT_DECL Result<void> write_current(const std::string& text);
 
     // Writes two copies of an edit, using one write and one sync. With a single copy, recovery would mistake a damaged
@@ -133,7 +161,10 @@ private:
     std::uint64_t offset_ = 0;
     std::uint64_t reserved_ = 0; // preallocated length of the file
     bool broken_ = false;
+    bool edited_ = false;
     bool has_duplicate_frames_ = false;
+    // Allocated by keep(). Holds the manifest's number while syncs are deferred, and 0 afterwards.
+    std::unique_ptr<std::atomic<std::uint32_t>> unsynced_{};
     ManifestState state_{};
 };
 

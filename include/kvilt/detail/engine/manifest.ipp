@@ -43,6 +43,7 @@ KVILT_DECL Result<void> Manifest::point_to_first_manifest(const Environment& env
 }
 
 KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
+    edited_ = true;
     EditEncoder encoded;
     encoded.add(edit.formats);
     if (edit.sequence) encoded.add("sequence", *edit.sequence);
@@ -55,6 +56,10 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
     next.apply(std::move(edit));
     if (broken_ || offset_ >= rewrite_bytes) return rewrite(std::move(next));
     if (!only_frees) encoded.add(next.log);
+    if (auto synced = sync_kept(); !synced) {
+        broken_ = true; // a failed sync cannot be retried, so the next edit starts a new manifest
+        return synced;
+    }
     KVILT_TRY(write_edit(encoded, state_.identity));
     state_ = std::move(next);
     broken_ = false;
@@ -65,7 +70,52 @@ KVILT_DECL Result<void> Manifest::rewrite(ManifestState state) {
     KVILT_TRY(switch_to(number_ + 1, state));
     state_ = std::move(state);
     broken_ = false;
+    if (unsynced_ != nullptr) unsynced_->store(0);
     remove_old_manifests();
+    return {};
+}
+
+KVILT_DECL bool Manifest::keep(const ManifestState& state) {
+    if (number_ == 1) return false; // it has no predecessor, so invariant 7 proves nothing
+    EditEncoder encoded;
+    state.encode(encoded);
+    std::string wanted = encode_header(state).append(encode_frames(encoded, state.identity, FileHeader::bytes));
+    if (wanted.size() != offset_ || !is_only_manifest()) return false;
+    auto file = files_->open(path(), OpenMode::write);
+    if (!file || (*file)->has_other_links()) return false; // appending would also change a hard-linked copy
+    const auto size = (*file)->size();
+    if (!size || *size < offset_ || *size > offset_ + 2 * spare_bytes) return false;
+    wanted.resize(static_cast<std::size_t>(*size)); // the reserved space must not hold a torn edit
+    std::string stored(wanted.size(), '\0');
+    if ((*file)->read_at(0, stored.data(), stored.size()) != stored.size() || stored != wanted) return false;
+    file_ = std::move(*file);
+    if (!reserve(offset_)) return false; // the file may be sparse if the store was copied
+    unsynced_ = std::make_unique<std::atomic<std::uint32_t>>(number_);
+    return true;
+}
+
+KVILT_DECL bool Manifest::is_only_manifest() const {
+    const auto names = files_->list(directory_);
+    if (!names) return false;
+    for (const std::string& name : *names)
+        if (name.starts_with("manifest-") && name != manifest_name(number_)) return false;
+    return true;
+}
+
+KVILT_DECL Result<void> Manifest::sync_kept() const noexcept {
+    const std::uint32_t number = unsynced_ == nullptr ? 0 : unsynced_->load();
+    if (number == 0) return {};
+    KVILT_TRY_BLOCK {
+        for (const std::string& name : {path_of(number), current_path(directory_)}) {
+            auto file = files_->open(name, OpenMode::write);
+            if (!file && unsynced_->load() == 0) return {}; // a concurrent rewrite() may have deleted it (invariant 8)
+            if (!file) return std::unexpected(std::move(file).error());
+            KVILT_TRY((*file)->sync());
+        }
+        KVILT_TRY(files_->sync_directory(directory_));
+    }
+    KVILT_CATCH(...) { return failure(Errc::full, "sync manifest", {}, ENOMEM); }
+    unsynced_->store(0);
     return {};
 }
 
@@ -185,21 +235,25 @@ KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const Manifest
     (void)files_->remove(path()); // may be left over from a crash
     KVILT_TRY_ASSIGN(file, files_->open(path(), OpenMode::create));
     file_ = std::move(file);
-    char header[FileHeader::bytes];
-    FileHeader{.version = version_of(state.formats),
-               .number = number,
-               .identity = state.identity,
-               .synced = state.log.reopened,
-               .previous_end = duplicate_frames}
-        .write(header, "man");
     has_duplicate_frames_ = true;
-    KVILT_TRY(file_->write_at(0, {header, sizeof header}));
+    KVILT_TRY(file_->write_at(0, encode_header(state)));
     offset_ = FileHeader::bytes;
     EditEncoder encoded;
     state.encode(encoded);
     KVILT_TRY(write_edit(encoded, state.identity));
     KVILT_TRY(files_->sync_directory(directory_));
     return write_current(current_text(number_));
+}
+
+KVILT_DECL std::string Manifest::encode_header(const ManifestState& state) const {
+    std::string header(FileHeader::bytes, '\0');
+    FileHeader{.version = version_of(state.formats),
+               .number = number_,
+               .identity = state.identity,
+               .synced = state.log.reopened,
+               .previous_end = duplicate_frames}
+        .write(header.data(), "man");
+    return header;
 }
 
 KVILT_DECL Result<void> Manifest::write_current(const std::string& text) {
@@ -213,22 +267,27 @@ KVILT_DECL Result<void> Manifest::write_current(const std::string& text) {
     return files_->sync_directory(directory_);
 }
 
-KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, std::uint64_t identity) {
+KVILT_DECL Bytes Manifest::encode_frames(EditEncoder& edit, std::uint64_t identity, std::uint64_t offset) const {
     const std::size_t frame_bytes = edit.bytes();
     const std::size_t length = frame_bytes - Frame::header_bytes;
     edit.words.resize(2 * edit.words.size());
     char* const frame = reinterpret_cast<char*>(edit.words.data());
     char* const copy = frame + frame_bytes;
     std::memcpy(copy, frame, frame_bytes);
-    const LogPosition begin{number_, static_cast<std::uint32_t>(offset_)};
-    const LogPosition copy_begin{number_, static_cast<std::uint32_t>(offset_ + frame_bytes)};
+    const LogPosition begin{number_, static_cast<std::uint32_t>(offset)};
+    const LogPosition copy_begin{number_, static_cast<std::uint32_t>(offset + frame_bytes)};
     seal_frame(frame, identity, begin, begin, FrameKind::records, length);
     seal_frame(copy, identity, copy_begin, begin, FrameKind::copy, length);
-    KVILT_TRY(reserve(offset_ + 2 * frame_bytes));
+    return {frame, 2 * frame_bytes};
+}
+
+KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, std::uint64_t identity) {
+    const Bytes frames = encode_frames(edit, identity, offset_);
+    KVILT_TRY(reserve(offset_ + frames.size()));
     broken_ = true; // stays set if anything below fails or throws
-    KVILT_TRY(file_->write_at(offset_, {frame, 2 * frame_bytes}));
+    KVILT_TRY(file_->write_at(offset_, frames));
     KVILT_TRY(file_->sync());
-    offset_ += 2 * frame_bytes;
+    offset_ += frames.size();
     return {};
 }
 

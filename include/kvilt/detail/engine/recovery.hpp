@@ -35,6 +35,8 @@ Result<std::unique_ptr<State<P>>> open_in_memory(EngineOptions<P> options) {
 // 4. Recovered frames are made durable before the new manifest lists them and before the engine accepts writes.
 // 5. Leftover files are deleted only after the new manifest is durable, so a crash during recovery is itself
 //    recoverable.
+// 6. If the new manifest would be identical to the existing one, recovery keeps that manifest and syncs nothing. The
+//    first WAL sync or manifest edit makes up for this (see Manifest::sync_kept()).
 template <class P>
     requires P::on_disk
 class Recovery {
@@ -217,6 +219,9 @@ private:
     Result<void> finish_recovery() {
         ManifestState next = disk().manifest->state();
         next.formats = state_->options.formats;
+        // A log with history starts a new timeline on every open, so there is always something to write.
+        constexpr bool has_history = requires { state_->log->history(); };
+        scan_.recorded = !has_history && state_->published.load() != 0 && next.log.describes(scan_.segments);
         next.log = {};
         if constexpr (P::durable) {
             KVILT_TRY_ASSIGN(sealed, state_->log->finish_recovery(scan_));
@@ -228,13 +233,12 @@ private:
                 next.log.unlisted_from = next.log.reopened.number;
             }
         }
-        auto written = disk().manifest->rewrite(next);
+        auto written = scan_.recorded && disk().manifest->keep(next) ? Result<void>() : disk().manifest->rewrite(next);
         if constexpr (requires { state_->log->drop_history(); })
             while (!written && written.error() == Errc::full && state_->log->drop_history())
                 written = disk().manifest->rewrite(next);
         KVILT_TRY(written);
-        if constexpr (requires { state_->log->history(); })
-            KVILT_TRY(state_->log->begin_timeline(state_->published.load()));
+        if constexpr (has_history) KVILT_TRY(state_->log->begin_timeline(state_->published.load()));
         if constexpr (P::durable) state_->log->remove_leftovers();
         if constexpr (P::tables) state_->tables->remove_leftovers();
         return {};

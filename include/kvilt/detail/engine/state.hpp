@@ -254,7 +254,8 @@ struct State {
     Result<void> sync_log(SegmentNumber from = 0)
         requires P::durable
     {
-        auto synced = log->sync(from);
+        auto synced = disk.manifest->sync_kept(); // first, because waiters return once the log's position advances
+        if (synced) synced = log->sync(from);
         if (!synced) return health.enter_read_only(std::move(synced).error());
         const detail::MutexLock lock(writer);
         log->mark_synced();

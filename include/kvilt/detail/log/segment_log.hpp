@@ -53,11 +53,11 @@ public:
         for (const auto& segment : segments_) {
             const std::uint32_t end = segment->end.load(std::memory_order_relaxed);
             KVILT_TRY(segment->rewrite(end));
-            if (!segment->listed) KVILT_TRY(segment->sync());
+            if (!segment->listed && !scan.recorded) KVILT_TRY(segment->sync());
             segment->synced_end = end;
             sealed.push_back({segment->number, end});
         }
-        KVILT_TRY(context().environment.files->sync_directory(context().directory));
+        if (!scan.recorded) KVILT_TRY(context().environment.files->sync_directory(context().directory));
         if (!sealed.empty()) {
             end_.store(LogPosition{sealed.back().number, sealed.back().end}.packed());
             synced_.store(end_.load());

@@ -7,6 +7,7 @@
 #include <kvilt/detail/engine/read/scan.hpp>
 #include <kvilt/detail/engine/write/writer.hpp>
 
+#include <cerrno>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -49,6 +50,8 @@ struct BoundTask {
 //    itself if it can take the maintainer lock.
 // 5. A failed slice changes no data. Its error is kept for last_error(), and the next slice retries the work.
 // 6. Closing the store abandons unfinished jobs instead of waiting for them.
+// 7. If the previous process only read the store, the worker starts on the first wake() instead of on open. If its
+//    thread cannot be created then, the error is kept for last_error(), and the next wake() tries again.
 template <class P>
 class MaintenanceScheduler {
 public:
@@ -62,7 +65,10 @@ public:
     void start() {
         catch_up();
         if constexpr (has_worker) {
-            worker_ = start_worker<&MaintenanceScheduler::work>();
+            if (state_.disk.manifest->kept())
+                worker_deferred_.store(true);
+            else
+                worker_ = start_worker<&MaintenanceScheduler::work>();
             if constexpr (P::durable)
                 if (state_.options.log.sync == Sync::interval) {
                     timer_ = start_worker<&MaintenanceScheduler::sync_now>();
@@ -73,6 +79,7 @@ public:
     void stop() {
         stopping_.store(true);
         timer_.reset();
+        worker_deferred_.store(false);
         worker_.reset();
         if constexpr (P::tables) {
             const detail::MutexLock lock(state_.maintainer);
@@ -93,6 +100,8 @@ public:
 
     // Wakes the worker. Also used when work may be due even though nothing was written.
     void wake() const {
+        if constexpr (has_worker)
+            if (worker_deferred_.load() && !const_cast<MaintenanceScheduler&>(*this).start_deferred_worker()) return;
         if (worker_ == nullptr) return;
         wake_calls_.fetch_add(1);
         worker_->wake();
@@ -360,6 +369,18 @@ private:
         return state_.disk.environment.executor->start(BoundTask{run, this});
     }
 
+    // Returns whether the worker has started. Any thread may call this, so worker_ must not be read until
+    // worker_deferred_ is false.
+    [[gnu::noinline]] bool start_deferred_worker() noexcept {
+        const detail::MutexLock lock(error_mutex_);
+        KVILT_TRY_BLOCK {
+            if (worker_deferred_.load()) worker_ = start_worker<&MaintenanceScheduler::work>();
+            worker_deferred_.store(false);
+        }
+        KVILT_CATCH(...) { last_error_ = Error{Errc::io, EAGAIN, "start the background thread"}; }
+        return !worker_deferred_.load();
+    }
+
     // Called by background threads while they hold no locks.
     void report_events() {
         if constexpr (Monitored<P>) {
@@ -429,6 +450,8 @@ private:
     Count owed_us_{0};
     mutable Count wake_calls_{0}; // the number of wake() calls
     typename P::Threads::template Atomic<bool> stopping_{false};
+    typename P::Threads::template Atomic<bool> worker_deferred_{false};
+    // Also serializes start_deferred_worker().
     [[no_unique_address]] mutable detail::CheckedMutex<typename P::Threads::Mutex> error_mutex_{};
     std::optional<Error> last_error_ KVILT_GUARDED_BY(error_mutex_){};
 };

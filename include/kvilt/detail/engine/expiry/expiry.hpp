@@ -11,8 +11,10 @@
 #include <kvilt/detail/engine/gc/cleaning_sizes.hpp>
 
 #include <algorithm>
+#include <cerrno>
 #include <memory>
 #include <string>
+#include <system_error>
 #include <utility>
 
 namespace kvilt::engine {
@@ -66,10 +68,9 @@ public:
             // Recovery counts expired records as live data, so drop them now.
             if (make_room()) maintenance_.catch_up();
         }
-        if constexpr (has_timer) {
-            timer_ = state_.disk.environment.executor->start([this] { tick(); });
-            timer_->tick_every(tick_interval);
-        }
+        // A store without TTLs saves the thread until enable(). Shards cannot, because only the first one sees that
+        // call.
+        if (enabled() || state_.shard_group != nullptr) start_timer();
     }
     void stop() noexcept { timer_.reset(); }
 
@@ -85,6 +86,8 @@ public:
             KVILT_TRY(state_.health.check_writable());
             const detail::MutexLock lock(state_.maintainer);
             if (enabled()) return {};
+            KVILT_TRY_BLOCK { start_timer(); }
+            KVILT_CATCH(const std::system_error&) { return failure(Errc::io, "start the TTL thread", {}, EAGAIN); }
             KVILT_TRY(clock().create_file(*state_.disk.environment.files, state_.disk.directory));
             ManifestState next = state_.manifest().state();
             next.formats.emplace_back(expiry_format, "1");
@@ -138,6 +141,13 @@ private:
     static constexpr std::size_t slice_bytes = 256 << 10; // bytes scanned per hold of the writer lock
 
     Clock& clock() const noexcept { return state_.snapshots.clock(); }
+
+    void start_timer() {
+        if constexpr (has_timer) {
+            if (timer_ == nullptr) timer_ = state_.disk.environment.executor->start([this] { tick(); });
+            timer_->tick_every(tick_interval);
+        }
+    }
 
     void tick() {
         if (!enabled() || !state_.health.healthy()) return;
