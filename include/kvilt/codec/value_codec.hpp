@@ -70,14 +70,30 @@ struct ValueCodec<T> {
     /// @retval Errc::incompatible `bytes` has a different schema hash, or none.
     /// @retval Errc::corruption The schema hash matches, but the value is malformed.
     static Result<T> decode(Bytes bytes) {
-        typed::ValueReader from(bytes);
+        Result<T> value(std::in_place); // the only object returned, so that the value is never moved
+        Result<void> status;
+        decode_into(bytes, *value, status);
+        if (!status) detail::set_error(value, status.error());
+        return value;
+    }
+
+    /// Like decode(), but fills in `value`, which must be newly constructed.
+    ///
+    /// `status` must not hold an error yet. If decoding fails, it receives the error, and `value` is unspecified.
+    static void decode_into(Bytes bytes, T& value, Result<void>& status) {
+        typed::ValueReader from(bytes, status);
         const auto stored = from.fixed<std::uint32_t>();
-        if (!from.ok() || (stored != schema && stored != unnamed_schema))
-            return typed::schema_mismatch(typed::shape_of<T>());
-        T value{};
-        if (typed::ValuePart<T>::read(from, value) && from.done()) return value;
-        if (from.error) return detail::take_error(*from.error);
-        return typed::malformed_value(bytes.size(), typed::shape_of<T>());
+        if (!from.ok() || (stored != schema && stored != unnamed_schema)) return report_mismatch(status);
+        if (!typed::ValuePart<T>::read(from, value) || !from.done()) report_malformed(bytes.size(), status);
+    }
+
+private:
+    [[gnu::cold, gnu::noinline]] static void report_mismatch(Result<void>& status) {
+        status = typed::schema_mismatch(typed::shape_of<T>());
+    }
+    // Keeps the error of a user-defined codec, if there is one.
+    [[gnu::cold, gnu::noinline]] static void report_malformed(std::size_t bytes, Result<void>& status) {
+        if (status) status = typed::malformed_value(bytes, typed::shape_of<T>());
     }
 };
 

@@ -453,9 +453,13 @@ private:
     // Returns the row's key in the store, or nothing if `key` cannot be represented as a Key.
     template <class K>
     std::optional<RowKey> row_of(const K& key) const {
-        std::string encoded;
-        if (!typed::append_key_as<Key>(encoded, key)) return std::nullopt;
-        return std::optional<RowKey>(std::in_place, collection_->rows(), encoded);
+        if constexpr (std::same_as<Key, std::string> && BytesLike<K>) {
+            return std::optional<RowKey>(std::in_place, collection_->rows(), Bytes(key));
+        } else {
+            std::string encoded;
+            if (!typed::append_key_as<Key>(encoded, key)) return std::nullopt;
+            return std::optional<RowKey>(std::in_place, collection_->rows(), encoded);
+        }
     }
     [[gnu::cold]] static std::unexpected<Error> key_out_of_range() {
         return collections::key_out_of_range(typed::key_shape_of<Key>());
@@ -512,7 +516,8 @@ private:
                 encoded = first.key();
             }
             KVILT_TRY_ASSIGN(key, decode_key<Key>(encoded));
-            KVILT_TRY_ASSIGN(value, take_row(RowKey(collection_->rows(), encoded), options));
+            KVILT_TRY_ASSIGN(value,
+                             take_row(std::optional<RowKey>(std::in_place, collection_->rows(), encoded), options));
             if (value) return std::optional(std::pair(std::move(key), std::move(*value)));
         }
     }

@@ -5,6 +5,7 @@
 
 #include <concepts>
 #include <expected>
+#include <new>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -152,6 +153,13 @@ namespace detail {
 // Moves an error out of a Result. Marked cold, like failure(), to keep string operations out of line.
 [[gnu::cold, gnu::noinline]] inline std::unexpected<Error> take_error(Error& error) noexcept {
     return std::unexpected<Error>(std::move(error));
+}
+
+// Replaces `result` with `error`. Unlike an assignment, this does not require the result's value to be assignable.
+template <class R>
+[[gnu::cold, gnu::noinline]] void set_error(R& result, Error& error) noexcept {
+    result.~R();
+    ::new (static_cast<void*>(__builtin_addressof(result))) R(take_error(error));
 }
 
 } // namespace detail

@@ -10,6 +10,7 @@
 #include <iterator>
 #include <memory>
 #include <optional>
+#include <tuple>
 #include <type_traits>
 #include <utility>
 
@@ -43,6 +44,13 @@ Result<T> decode_value(Bytes bytes) {
 }
 
 namespace detail {
+
+// Whether the codec of `T` can decode a value directly into its final place. Only the built-in codec does.
+template <class T>
+concept DecodesInPlace = requires(Bytes bytes, T& value, Result<void>& status) {
+    typename ValueCodec<T>::BuiltIn;
+    ValueCodec<T>::decode_into(bytes, value, status);
+};
 
 // Wraps a cursor that is handed to the user, so that it fails with Errc::closed once its store is closed.
 template <Cursor Inner>
@@ -174,6 +182,8 @@ public:
                 detail::throw_handle_is_closed();
             if constexpr (std::is_void_v<Key>)
                 return decoded(decode_value<Value>(cursor.value()));
+            else if constexpr (detail::DecodesInPlace<Value>)
+                return decoded_in_place(cursor);
             else
                 return {decoded(decode_key<Key>(cursor.key())), decoded(decode_value<Value>(cursor.value()))};
         }
@@ -188,6 +198,14 @@ public:
         friend bool operator==(const BasicIterator& iterator, std::default_sentinel_t) { return iterator.done(); }
 
     private:
+        static value_type decoded_in_place(const Cursor& cursor) {
+            value_type entry(std::piecewise_construct, std::forward_as_tuple(decoded(decode_key<Key>(cursor.key()))),
+                             std::tuple<>());
+            Result<void> status;
+            ValueCodec<Value>::decode_into(cursor.value(), entry.second, status);
+            status.value();
+            return entry;
+        }
         bool done() const { return range_->done_; }
 
         Pointer range_ = nullptr;

@@ -1,4 +1,6 @@
 // Puts and gets of small entries (16-byte keys, 100-byte values) must not allocate.
+#include <kvilt/map.hpp>
+
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"
@@ -28,6 +30,24 @@ TEST_CASE("put and view of 16/100 bytes do not allocate; get allocates only its 
             test_stores::SharedHashLog::open(directory / "store", {.log = {.segment_bytes_min = 1_MiB}}).value();
         hot_path::count(store);
     }
+}
+
+TEST_CASE("put and get of a small struct in a map do not allocate") {
+    using Point = std::array<std::int64_t, 4>;
+    const TemporaryDirectory directory;
+    auto store = test_stores::Tree::open(directory / "store", {.log = {.segment_bytes_min = 1_MiB}}).value();
+    auto points = Map<std::string, Point>::open(store, "points").value();
+    const Point point{1, 2, 3, 4};
+    const auto put_and_get = [&] {
+        for (unsigned i = 0; i < 100; ++i) {
+            points.put(Bytes(Key(i)), point).value();
+            CHECK(points.get(Bytes(Key(i))).value() == point);
+        }
+    };
+    put_and_get(); // allocates the index nodes
+    const std::size_t before = allocations_of_thread;
+    put_and_get();
+    CHECK(allocations_of_thread - before == 0);
 }
 
 TEST_CASE("an empty store takes less than 1 MiB") {

@@ -62,7 +62,7 @@ struct ValuePart<T> {
         value.data();
     } && Scalar<Element> && !is_bool<Element> && !UserValue<Element>;
 
-    static void append(std::string& to, const T& value) {
+    static void append(auto& to, const T& value) {
         coding::append_varint(to, value.size());
         if constexpr (contiguous) {
             to.append(reinterpret_cast<const char*>(value.data()), value.size() * sizeof(Element));
@@ -99,7 +99,7 @@ struct ValuePart<T> {
         Part<Key>::shape(to);
         to += ')';
     }
-    static void append(std::string& to, const T& value) {
+    static void append(auto& to, const T& value) {
         coding::append_varint(to, value.size());
         for (const Key& key : value) Part<Key>::append(to, key);
     }
@@ -129,7 +129,7 @@ struct ValuePart<T> {
         Part<Mapped>::shape(to);
         to += ')';
     }
-    static void append(std::string& to, const T& value) {
+    static void append(auto& to, const T& value) {
         coding::append_varint(to, value.size());
         for (const auto& [key, mapped] : value) {
             Part<Key>::append(to, key);

@@ -104,9 +104,7 @@ struct KeyPart<T> {
         to.append(reinterpret_cast<const char*>(&sorted), sizeof(T));
     }
     static bool read(coding::Reader& from, T& key) {
-        Bits<T> sorted = 0;
-        for (const char byte : from.bytes(sizeof(T)))
-            sorted = static_cast<Bits<T>>((std::uint64_t{sorted} << 8) | static_cast<std::uint8_t>(byte));
+        const auto sorted = static_cast<Bits<T>>(coding::byte_swap(from.fixed<Bits<T>>()) >> (64 - 8 * sizeof(T)));
         if (is_bool<T> && sorted > 1) return false;
         key = from_sortable<T>(sorted);
         return from.ok() && to_sortable(key) == sorted; // rejects -0 and non-canonical NaNs

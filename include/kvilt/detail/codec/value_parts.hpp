@@ -28,16 +28,17 @@
 
 namespace kvilt::typed {
 
-// A reader that also carries the error returned by a user-defined codec.
+// A reader that also reports the error returned by a user-defined codec. The error is stored elsewhere, so that the
+// reader itself can stay in registers.
 struct ValueReader : coding::Reader {
-    using coding::Reader::Reader;
-    std::optional<Error> error{};
+    ValueReader(Bytes from, Result<void>& to) noexcept : coding::Reader(from), status(to) {}
+    Result<void>& status;
 };
 
 // The codec of one part of a value:
 //   static constexpr std::size_t bytes_min    the size of the shortest encoding
 //   static constexpr void shape(auto& to)     appends the text that describes the type in the schema
-//   static void append(std::string& to, const T& value)
+//   static void append(auto& to, const T& value)    `to` is a std::string or a SmallBuffer
 //   static bool read(ValueReader& from, T& value)
 template <class T>
 struct ValuePart;
@@ -67,7 +68,7 @@ struct UserValuePart {
         if constexpr (requires { std::string_view(ValueCodec<T>::schema); }) to += ValueCodec<T>::schema;
         to += ')';
     }
-    static void append(std::string& to, const T& value) {
+    static void append(auto& to, const T& value) {
         std::string bytes;
         ValueCodec<T>::append(bytes, value);
         coding::append_length_prefixed(to, bytes);
@@ -79,8 +80,8 @@ struct UserValuePart {
         if (decoded)
             value = std::move(*decoded);
         else
-            from.error = std::move(decoded).error();
-        return !from.error;
+            from.status = std::unexpected(std::move(decoded).error());
+        return decoded.has_value();
     }
 };
 
@@ -107,7 +108,7 @@ struct ValuePart<T> {
             to += static_cast<char>('0' + width % 10);
         }
     }
-    static void append(std::string& to, T value) { coding::append(to, to_bits(value)); }
+    static void append(auto& to, T value) { coding::append(to, to_bits(value)); }
     static bool read(ValueReader& from, T& value) {
         const auto bits = from.template fixed<Bits<T>>();
         if (is_bool<T> && bits > 1) return false;
@@ -120,10 +121,19 @@ template <>
 struct ValuePart<std::string> {
     static constexpr std::size_t bytes_min = 1;
     static constexpr void shape(auto& to) { to += "string"; }
-    static void append(std::string& to, const std::string& value) { coding::append_length_prefixed(to, value); }
+    static void append(auto& to, const std::string& value) {
+        if (value.size() >= 0x80) return coding::append_length_prefixed(to, value);
+        to.push_back(static_cast<char>(value.size())); // a one-byte varint
+        to.append(value.data(), value.size());
+    }
     static bool read(ValueReader& from, std::string& value) {
-        value = from.length_prefixed();
-        return from.ok();
+        const Bytes rest = from.rest();
+        const bool is_short = !rest.empty() && static_cast<std::uint8_t>(rest.front()) < 0x80; // a one-byte varint
+        const Bytes text = from.bytes(is_short ? from.fixed<std::uint8_t>() : from.varint());
+        if (!from.ok()) return false;
+        value.clear(); // cheaper than an assignment, which has to check for overlap
+        value.append(text);
+        return true;
     }
 };
 
@@ -141,7 +151,7 @@ struct ValuePart<T> {
         Count::shape(to);
         to += ')';
     }
-    static void append(std::string& to, const T& value) { Count::append(to, count_of(value)); }
+    static void append(auto& to, const T& value) { Count::append(to, count_of(value)); }
     static bool read(ValueReader& from, T& value) {
         CountOf<T> count{};
         const bool good = Count::read(from, count);
@@ -158,7 +168,7 @@ struct ValuePart<std::optional<T>> {
         Part<T>::shape(to);
         to += ')';
     }
-    static void append(std::string& to, const std::optional<T>& value) {
+    static void append(auto& to, const std::optional<T>& value) {
         to.push_back(value ? '\1' : '\0');
         if (value) Part<T>::append(to, *value);
     }
@@ -174,7 +184,7 @@ template <>
 struct ValuePart<std::monostate> {
     static constexpr std::size_t bytes_min = 0;
     static constexpr void shape(auto& to) { to += "()"; }
-    static void append(std::string&, std::monostate) {}
+    static void append(auto&, std::monostate) {}
     static bool read(ValueReader&, std::monostate&) { return true; }
 };
 
@@ -188,7 +198,7 @@ struct ValuePart<std::variant<Ts...>> {
         to += ')';
     }
     // Throws std::bad_variant_access if the variant is valueless by exception.
-    static void append(std::string& to, const Value& value) {
+    static void append(auto& to, const Value& value) {
         coding::append_varint(to, value.index());
         std::visit([&]<class T>(const T& alternative) { Part<T>::append(to, alternative); }, value);
     }
@@ -235,7 +245,7 @@ struct ValuePart<std::tuple<Ts...>> {
         ((Part<Ts>::shape(to), to += ','), ...);
         to += ')';
     }
-    static void append(std::string& to, const std::tuple<Ts...>& value) {
+    static void append(auto& to, const std::tuple<Ts...>& value) {
         std::apply([&](const Ts&... members) { (Part<Ts>::append(to, members), ...); }, value);
     }
     static bool read(ValueReader& from, std::tuple<Ts...>& value) {
@@ -247,7 +257,7 @@ template <PartOfValue A, PartOfValue B>
 struct ValuePart<std::pair<A, B>> {
     static constexpr std::size_t bytes_min = Part<A>::bytes_min + Part<B>::bytes_min;
     static constexpr void shape(auto& to) { ValuePart<std::tuple<A, B>>::shape(to); }
-    static void append(std::string& to, const std::pair<A, B>& value) {
+    static void append(auto& to, const std::pair<A, B>& value) {
         Part<A>::append(to, value.first);
         Part<B>::append(to, value.second);
     }
@@ -266,7 +276,7 @@ struct ValuePart<std::array<T, count>> {
         append_decimal(to, count);
         to += ')';
     }
-    static void append(std::string& to, const std::array<T, count>& value) {
+    static void append(auto& to, const std::array<T, count>& value) {
         for (const T& element : value) Part<T>::append(to, element);
     }
     static bool read(ValueReader& from, std::array<T, count>& value) {
@@ -347,7 +357,7 @@ struct ValuePart<T> {
         to.innermost = self.outer;
     }
     // Throws Exception if a recursive value is nested too deeply.
-    static void append(std::string& to, const T& value) {
+    static void append(auto& to, const T& value) {
         if constexpr (contains_itself<T>) {
             const ValueLevel level;
             if (!level.allowed()) throw_too_many_levels();
@@ -367,7 +377,7 @@ struct ValuePart<T> {
     }
 
 private:
-    static void append_members(std::string& to, const T& value) {
+    static void append_members(auto& to, const T& value) {
         for_each_member(value, [&]<class M>(const M& member) { Part<M>::append(to, member); });
     }
     static bool read_members(ValueReader& from, T& value) {

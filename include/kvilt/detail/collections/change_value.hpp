@@ -107,10 +107,11 @@ typename StoreTraits<S>::WriteResult put_value(BackendOf<S>& backend, const Coll
                                                const Options& options) {
     using Backend = BackendOf<S>;
     constexpr bool sees_changes = Provides<Backend, Capability::fences> || Provides<Backend, Capability::replicated>;
+    const auto row = current.encode(value);
     if constexpr (typed::has_schema<Value>)
         if (!sees_changes || current.has_unknown_fields) [[unlikely]]
-            return put_over<S>(backend, collection, current, key, current.encode(value), options);
-    return write_fenced(backend, current, key, Bytes(current.encode(value)), Always(), options);
+            return put_over<S>(backend, collection, current, key, std::string(Bytes(row)), options);
+    return write_fenced(backend, current, key, Bytes(row), Always(), options);
 }
 
 // Optimistic read-modify-write of one row. `change` receives the current value as a std::optional<Value>&, may modify

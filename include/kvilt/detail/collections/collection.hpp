@@ -7,6 +7,7 @@
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/core/fence.hpp>
+#include <kvilt/detail/core/small_buffer.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include <atomic>
@@ -66,6 +67,15 @@ struct UnknownIndex {
     std::shared_ptr<const typed::SchemaTree> members;
 };
 
+// The encoding of a value that has a schema. Most rows fit in the inline storage, so that a put does not allocate.
+struct EncodedRow : detail::SmallBuffer<256> {
+    template <class Value>
+    EncodedRow(std::uint32_t tag, const Value& value) {
+        coding::append(*this, tag);
+        typed::ValuePart<Value>::append(*this, value);
+    }
+};
+
 // One generation of a catalogue entry, interpreted for one program. Immutable once published.
 struct Definition {
     detail::Fence fence{};
@@ -91,14 +101,10 @@ struct Definition {
     // Encodes a value as a row of the program's schema.
     template <class Value>
     auto encode(const Value& value) const {
-        if constexpr (typed::has_schema<Value>) {
-            std::string row;
-            ValueCodec<Value>::append(row, value);
-            set_tag(row, tag);
-            return row;
-        } else {
+        if constexpr (typed::has_schema<Value>)
+            return EncodedRow(tag, value);
+        else
             return ValueBytes<Value>(value);
-        }
     }
 
     // Returns `row` merged with the unknown fields of `replaced`.
@@ -114,10 +120,14 @@ struct Definition {
     // Like encode(), but preserves the unknown fields of `replaced`.
     template <class Value>
     Result<std::string> encode_over(const Value& value, std::optional<Bytes> replaced) const {
-        if constexpr (typed::has_schema<Value>)
-            return keep_unknown_fields(encode(value), replaced);
-        else
+        if constexpr (typed::has_schema<Value>) {
+            std::string row;
+            ValueCodec<Value>::append(row, value);
+            set_tag(row, tag);
+            return keep_unknown_fields(std::move(row), replaced);
+        } else {
             return std::string(Bytes(encode(value)));
+        }
     }
 };
 
@@ -226,24 +236,67 @@ Result<Value> decode_row(const Collection& collection, Bytes stored) {
     return decode_value<Value>(upgraded);
 }
 
+// The callback of read_row(). Its common path ends in a tail call, so that it needs no stack frame when a type-erased
+// backend calls it through a pointer.
+template <class Value>
+class RowDecoder {
+public:
+    using Row = Answer<std::optional<Value>>;
+
+    // `row` must hold an empty optional.
+    RowDecoder(const Collection& collection, Row& row) noexcept : collection_(collection), row_(row) {}
+
+    [[gnu::always_inline]] void operator()(Bytes stored) {
+        // The row is always empty here. Testing that keeps a destructor call out of emplace().
+        if (!collection_.is_plain(stored) || row_->has_value()) [[unlikely]]
+            return defer(stored);
+        if constexpr (detail::DecodesInPlace<Value>)
+            ValueCodec<Value>::decode_into(stored, row_->emplace(), status_);
+        else
+            accept(decode_value<Value>(stored));
+    }
+
+    // Completes the row once the backend's read has returned.
+    [[gnu::always_inline]] void finish() {
+        if (is_deferred_) [[unlikely]]
+            decode_deferred();
+        if (!status_) detail::set_error(row_, status_.error());
+    }
+
+private:
+    // Copies a row that needs an upgrade. That happens after the read, because a migration function may be slow or call
+    // the store.
+    [[gnu::noinline]] void defer(Bytes stored) {
+        deferred_ = stored;
+        is_deferred_ = true;
+    }
+    [[gnu::noinline]] void decode_deferred() { accept(decode_row<Value>(collection_, deferred_)); }
+
+    void accept(Result<Value>&& decoded) {
+        if (decoded)
+            row_->emplace(std::move(*decoded));
+        else
+            status_ = std::unexpected(std::move(decoded).error());
+    }
+
+    const Collection& collection_;
+    Row& row_;
+    std::string deferred_{};
+    bool is_deferred_ = false;
+    Result<void> status_{};
+};
+
 // Returns the value of a row, or an empty optional. This is the counterpart of read_value() for collections.
 template <class Value, class Backend>
 Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const Collection& collection,
                                       ReadAtOf<Backend> at = {}) {
-    std::optional<Result<Value>> value;
-    std::string stored;
-    KVILT_TRY_ASSIGN(present, detail::view_value(backend, key, at, [&](Bytes bytes) {
-                         if (collection.is_plain(bytes)) [[likely]]
-                             value.emplace(decode_value<Value>(bytes));
-                         else
-                             // Copy the row and upgrade it after the read, because a migration function may be slow or
-                             // call the store.
-                             stored = bytes;
-                     }));
-    if (!present) return std::optional<Value>();
-    if (!value) value.emplace(decode_row<Value>(collection, stored));
-    KVILT_TRY(*value);
-    return std::optional<Value>(std::move(**value));
+    Answer<std::optional<Value>> row; // the only object returned, so that the value is never moved
+    RowDecoder<Value> decoder(collection, row);
+    if (auto present = detail::view_value(backend, key, at, decoder))
+        decoder.finish();
+    else
+        detail::set_error(row, present.error());
+    return row;
 }
 
 } // namespace kvilt::collections

@@ -5,8 +5,8 @@
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/row_cursor.hpp>
 #include <kvilt/detail/collections/upgrading_cursor.hpp>
+#include <kvilt/detail/core/small_buffer.hpp>
 
-#include <array>
 #include <memory>
 #include <string>
 #include <utility>
@@ -15,24 +15,11 @@ namespace kvilt::collections {
 
 // A map's row key, with inline storage. The prefix alone overflows std::string's small buffer, and a heap allocation
 // would make a get about a third more expensive.
-class RowKey {
-public:
-    RowKey(Bytes prefix, Bytes key) : size_(prefix.size() + key.size()) {
-        if (size_ > short_.size()) {
-            store_long(prefix, key);
-            return;
-        }
-        prefix.copy(short_.data(), prefix.size());
-        key.copy(short_.data() + prefix.size(), key.size());
+struct RowKey : detail::SmallBuffer<64> {
+    [[gnu::always_inline]] RowKey(Bytes prefix, Bytes key) {
+        append(prefix.data(), prefix.size());
+        append(key.data(), key.size());
     }
-    operator Bytes() const noexcept { return size_ > short_.size() ? Bytes(long_) : Bytes(short_.data(), size_); }
-
-private:
-    [[gnu::noinline]] void store_long(Bytes prefix, Bytes key) { long_.append(prefix).append(key); }
-
-    std::size_t size_;
-    std::array<char, 64> short_{};
-    std::string long_{};
 };
 
 // Returns the backend's cursor over `rows`.

@@ -18,9 +18,13 @@ public:
     }
 
     void seek(Bytes key) { cursor_.seek(std::string(prefix_).append(key)); }
-    bool next() { return cursor_.next(); }
+    [[gnu::always_inline]] bool next() { return cursor_.next(); }
     bool prev() { return cursor_.prev(); }
-    Bytes key() const noexcept { return cursor_.key().substr(prefix_.size()); }
+    Bytes key() const noexcept {
+        Bytes key = cursor_.key();
+        key.remove_prefix(prefix_.size());
+        return key;
+    }
     Bytes value() const noexcept { return cursor_.value(); }
     Result<void> status() const { return cursor_.status(); }
 

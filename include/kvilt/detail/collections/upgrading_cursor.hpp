@@ -23,17 +23,17 @@ public:
     }
 
     void seek(Bytes key) { cursor_.seek(key); }
-    bool next() { return load(cursor_.next()); }
+    [[gnu::always_inline]] bool next() { return load(cursor_.next()); }
     bool prev() { return load(cursor_.prev()); }
     Bytes key() const noexcept { return cursor_.key(); }
-    Bytes value() const noexcept { return upgraded_.empty() ? cursor_.value() : Bytes(upgraded_); }
+    Bytes value() const noexcept { return is_upgraded_ ? Bytes(upgraded_) : cursor_.value(); }
     [[gnu::noinline]] Result<void> status() const { return failed_ ? std::unexpected(*failed_) : cursor_.status(); }
 
 private:
     [[gnu::always_inline]] bool load(bool found) {
         if (needs_check_ && !check()) [[unlikely]]
             return false;
-        upgraded_.clear();
+        is_upgraded_ = false;
         return found && (collection_->is_plain(cursor_.value()) || upgrade());
     }
 
@@ -50,6 +50,7 @@ private:
         auto upgraded = collection_->upgrade(cursor_.value());
         if (!upgraded) return fail(std::move(upgraded).error());
         upgraded_ = std::move(*upgraded);
+        is_upgraded_ = true;
         return true;
     }
 
@@ -64,7 +65,8 @@ private:
     std::optional<std::size_t> index_;
     // Set if the index has not been checked yet or the cursor has failed. Sharing a flag keeps each step to one branch.
     bool needs_check_;
-    std::string upgraded_{}; // the upgraded value, or empty if the row needed no upgrade
+    bool is_upgraded_ = false; // whether the current value is in upgraded_
+    std::string upgraded_{};
     std::optional<Error> failed_{};
 };
 

@@ -26,7 +26,7 @@ void store(void* to, Integer value) noexcept {
 
 template <class Integer>
     requires std::is_integral_v<Integer>
-void append(std::string& to, Integer value) {
+void append(auto& to, Integer value) {
     to.append(reinterpret_cast<const char*>(&value), sizeof value);
 }
 
@@ -62,7 +62,7 @@ inline char* put_varint(char* to, std::uint64_t value) noexcept {
     return to;
 }
 
-inline void append_varint(std::string& to, std::uint64_t value) {
+inline void append_varint(auto& to, std::uint64_t value) {
     char buffer[varint_bytes_max];
     to.append(buffer, static_cast<std::size_t>(put_varint(buffer, value) - buffer));
 }
@@ -118,9 +118,9 @@ private:
     bool ok_ = true;
 };
 
-inline void append_length_prefixed(std::string& to, Bytes bytes) {
+inline void append_length_prefixed(auto& to, Bytes bytes) {
     append_varint(to, bytes.size());
-    to.append(bytes);
+    to.append(bytes.data(), bytes.size());
 }
 
 } // namespace kvilt::coding

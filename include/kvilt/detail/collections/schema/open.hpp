@@ -35,8 +35,9 @@ KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry st
 KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program);
 
 // Opens the collection that `program` declares. Fails with Errc::not_found if it is missing and `creates` is false.
-[[gnu::cold]] KVILT_DECL Result<std::shared_ptr<const Collection>>
-open_declared(const Catalogue& catalogue, Declaration&& program, const RowWork& work, bool creates);
+// It must not be marked cold: g++ would then optimize for size all of the caller's code that follows Map::open().
+KVILT_DECL Result<std::shared_ptr<const Collection>> open_declared(const Catalogue& catalogue, Declaration&& program,
+                                                                   const RowWork& work, bool creates);
 
 } // namespace kvilt::collections
 
