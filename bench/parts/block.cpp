@@ -69,7 +69,7 @@ void block_search(benchmark::State& state) {
     Cycle round(places.size());
     for ([[maybe_unused]] auto _ : state) {
         const std::size_t at = view.lower_bound(block.keys[places[round.next()]]);
-        benchmark::DoNotOptimize(view.record(at).cell.value.data());
+        benchmark::DoNotOptimize(view.first_record(at).cell.value.data());
     }
 }
 BENCHMARK(block_search)->Name("block/search");

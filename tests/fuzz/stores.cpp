@@ -33,7 +33,11 @@ using Bitcask = assemble<log::Mapped>;
 constexpr int keys = 24;
 constexpr std::size_t steps_max = 100'000; // far more entries or commits than any input can produce
 
-std::string key(int number) { return static_cast<char>('a' + number % keys) + std::string(" key"); }
+// The keys from "m" on share a long prefix, so that SSTables have both whole and prefix-compressed keys.
+std::string key(int number) {
+    const char letter = static_cast<char>('a' + number % keys);
+    return (letter < 'm' ? "" : "m/with/a/long/common/prefix/") + (letter + std::string(" key"));
+}
 
 template <class S>
 typename S::Options options_of() {

@@ -214,23 +214,47 @@ def kind_at(time, kind, stamp):
 # ---- docs/formats/table.md
 
 
-def block_entries(body, count, skip):
+def entry_at(body, at, prefix=b""):
+    """Returns (key, sequence, kind, stamp, value) and the end of the entry without padding."""
+    word, at = varint(body, at)
+    value_bytes, at = varint(body, at)
+    sequence, at = varint(body, at)
+    stamp_bytes, at = varint(body, at) if word & 2 else (0, at)
+    stamp_at = at + (word >> 2)
+    value_at = stamp_at + stamp_bytes
+    end = value_at + value_bytes
+    return (prefix + body[at:stamp_at], sequence, word & 1, body[stamp_at:value_at], body[value_at:end]), end
+
+
+def restart_point(body, at, version):
+    """Returns the entries of a restart point and its end without padding."""
+    if body[at : at + 2] != b"\x80\0":
+        entry, at = entry_at(body, at)
+        return [entry], at
+    need(version == 2, "a version 1 SSTable has a group")
+    entries, key, count, at = [], b"", body[at + 2], at + 3
+    for _ in range(count):
+        shared, at = varint(body, at)
+        need(shared <= len(key), "an entry shares more bytes than the previous key has")
+        entry, at = entry_at(body, at, key[:shared])
+        key = entry[0]
+        need(len(key) <= 1024, "a key in a group is too long")
+        entries.append(entry)
+    return entries, at
+
+
+def block_entries(body, count, skip, version):
     heads = len(body) - round_up(10 * count, 8)
     need(heads >= 0 and heads % 8 == 0, "a block is too short for its entries")
     entries, at = [], 0
     offsets = struct.unpack_from(f"<{count}H", body, heads + 8 * count)
     for i in range(count):
-        need(offsets[i] * 8 == at, "a block has a wrong entry offset")
-        word, at = varint(body, at)
-        value_bytes, at = varint(body, at)
-        sequence, at = varint(body, at)
-        stamp_bytes, at = varint(body, at) if word & 2 else (0, at)
-        key = body[at : at + (word >> 2)]
-        at += len(key) + stamp_bytes
-        stamp = body[at - stamp_bytes : at]
-        entries.append((key, sequence, word & 1, stamp, body[at : at + value_bytes], offsets[i] * 8))
-        at = round_up(at + value_bytes, 8)
-        head = key[skip : skip + 8]
+        need(offsets[i] * 8 == at, "a block has a wrong restart point offset")
+        found, end = restart_point(body, at, version)
+        entries += [(*entry, at) for entry in found]
+        at = round_up(end, 8)
+        need(not any(body[end:at]), "a restart point has nonzero padding")
+        head = found[0][0][skip : skip + 8]
         head += bytes(8 - len(head))
         need(u64(body, heads + 8 * i) == int.from_bytes(head, "big"), "a key head in a block does not match its key")
     need(at == heads, "a block has stray bytes between its entries and its key heads")
@@ -267,7 +291,9 @@ def table_entries(directory, table, identity):
     path = directory / f"table-{table['number']:06}"
     data = path.read_bytes()
     foot = len(data) - 96
-    need(foot >= 0 and data[foot : foot + 12] == b"kvilttbl\1\0\0\0", f"{path} is not a version 1 SSTable")
+    need(foot >= 0 and data[foot : foot + 8] == b"kvilttbl", f"{path} is not an SSTable")
+    version = u32(data, foot + 8)
+    need(version in (1, 2), f"{path} has unknown format version {version}")
     need(u64(data, foot + 88) == xxh3(data[foot : foot + 88]), f"{path} has a corrupt footer")
     compression, number, own_identity = data[foot + 13], u64(data, foot + 16), u64(data, foot + 24)
     own = (compression, number, own_identity) == (0, table["number"], identity)
@@ -295,7 +321,8 @@ def table_entries(directory, table, identity):
         need(checksum == xxh3(data[start : end - 8], mix(seed, start)), f"{path} has a corrupt block")
         need((same_count, same_skip, packed, zero) == (count, skip, 0, 0), f"{path}: a block does not match the index")
         need(body_bytes == payload_bytes == end - 24 - start, f"{path}: a block has the wrong length")
-        for key, sequence, kind, stamp, value, offset in block_entries(data[start : start + body_bytes], count, skip):
+        body = data[start : start + body_bytes]
+        for key, sequence, kind, stamp, value, offset in block_entries(body, count, skip, version):
             entries.append((key, sequence, kind, stamp, value))
             places.setdefault(key, start + offset)
     order = [(key, -sequence) for key, sequence, *_ in entries]

@@ -279,13 +279,32 @@ inline Pairs write_erased(MemoryWorld& world) {
     return pairs;
 }
 
+// An SSTable in format version 2, with full groups, whole entries between them, and versions and tombstones in groups.
+inline Pairs write_urls(MemoryWorld& world) {
+    Pairs pairs;
+    auto store = Tree::open("urls", {.log = small_segments}, world.environment()).value();
+    Both both(store, pairs);
+    const auto url = [](int number) { return numbered("https://www.example.com/articles/", number); };
+    for (int i = 0; i < 200; ++i) both.put(url(i), i % 70 == 2 ? std::string(400, 'l') : numbered("title ", i));
+    both.put("short", "key");
+    {
+        const auto snapshot = store.snapshot();
+        for (int i = 5; i < 200; i += 7) both.put(url(i), numbered("new ", i));
+        for (int i = 6; i < 200; i += 21) both.erase(url(i));
+        store.flush().value();
+    }
+    store.close().value();
+    return pairs;
+}
+
 struct Golden {
     const char* name;
     Pairs (*write)(MemoryWorld& world);
 };
 inline constexpr Golden all_stores[] = {
-    {"tree", write_tree}, {"bitcask", write_bitcask}, {"shards", write_shards},     {"typed", write_typed},
-    {"maps", write_maps}, {"tables", write_tables},   {"expiring", write_expiring}, {"erased", write_erased}};
+    {"tree", write_tree},         {"bitcask", write_bitcask}, {"shards", write_shards},
+    {"typed", write_typed},       {"maps", write_maps},       {"tables", write_tables},
+    {"expiring", write_expiring}, {"erased", write_erased},   {"urls", write_urls}};
 
 // A line for each pair: key, tab, value; what is not printable ASCII, or a backslash or space, as \xNN.
 inline std::string text_of(const Pairs& pairs) {

@@ -13,6 +13,9 @@ namespace kvilt::compression {
 /// Compresses SSTable blocks with Zstandard. Blocks are smaller than with LZ4, but take several times longer to
 /// decompress.
 ///
+/// The default filter takes 7 bytes per key and is not compressed. With small entries, filter::Bloom saves another 15
+/// to 20% of the file.
+///
 /// Requires reads::Cached, and the program must link against libzstd.
 struct Zstd {
     /// The name of this policy in diagnostics.

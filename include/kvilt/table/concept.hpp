@@ -108,13 +108,14 @@ struct TableStats {
 ///
 /// - `Result<bool> find(const Version&, Bytes key, Sequence at, Found&)
 ///   const` finds the newest record for `key` whose sequence number is at most `at`. The record may be a tombstone. Its
-///   bytes stay valid as long as both the `Found` object and the epoch pin exist.
+///   bytes stay valid as long as the `Found` object, `key` and the epoch pin exist.
 /// - `Version::Search(const Version&, Bytes key, Sequence at)` performs that lookup in steps, as described for
 ///   SteppedLookupIndex, and its `Result<bool> find(Found&)` completes it. A default-constructed search has no steps.
 /// - `Cursor(const Tables&, const Version&, std::size_t run)` iterates over every record of one run, by ascending key
 ///   and then descending sequence number. Run 0 is the newest.
 /// - `static constexpr bool stable_records` is true if a cursor's record stays valid as long as the version does.
-///   Otherwise it is valid only until the cursor moves.
+///   Otherwise it is valid only until the cursor moves. The exception is a key that does not directly precede its
+///   stamp or value in memory, such as a prefix-compressed key, which is never valid after the cursor moves.
 ///
 /// A cursor has `seek_first()`, `seek_last()`, `next()`, `previous()`, `valid()`, `record()` and `status()`, and
 /// becomes invalid after an error. It also has these members:

@@ -92,7 +92,7 @@ struct Locator {
     /// Builds the filter for one SSTable.
     class Builder {
     public:
-        /// Adds a key by its hash and the address of its entry.
+        /// Adds a key by its hash and the address of its entry. Prefix-compressed entries may share an address.
         void add(std::uint64_t hash, std::uint64_t address) { keys_.push_back({hash, address}); }
 
         /// Removes all keys, but keeps the allocated memory for reuse.

@@ -72,13 +72,13 @@ public:
     void request_blocks(const FileParts&, std::size_t, std::size_t) const noexcept {}
     void read_ahead(const FileParts&, std::size_t, std::size_t) const noexcept {} // left to the kernel
 
-    // Reads the entry at an address supplied by the filter.
-    Result<void> entry(const FileParts& parts, std::uint64_t address, Record& record, Pin& pin) const {
+    // Calls restart_point::read() at an address supplied by the filter.
+    Result<void> entry(const FileParts& parts, std::uint64_t address, Bytes key, Record& record, Pin& pin) const {
         const std::size_t number = parts.index.block_at(address);
         const std::uint64_t offset = address - parts.index.address(number);
         KVILT_TRY_ASSIGN(view, block(parts, number, pin));
         const auto entries = static_cast<std::uint64_t>(view.entries_end() - view.entry_at(0));
-        if (offset >= entries || entry::read(view.entry_at(offset), view.entries_end(), record) == nullptr)
+        if (offset >= entries || !restart_point::read(view.entry_at(offset), view.entries_end(), key, record))
             return parts.damaged(parts.index.place(number).offset, "its filter points to an invalid entry");
         return {};
     }

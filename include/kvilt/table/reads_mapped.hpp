@@ -114,11 +114,11 @@ public:
         for (std::uint64_t at = end - std::min(end, bytes); at < end; at += cache_line_bytes) prefetch_line(data_ + at);
     }
 
-    // Reads the entry at an address supplied by the filter.
-    Result<void> entry(const FileParts& parts, std::uint64_t address, Record& record, Pin&) const {
+    // Calls restart_point::read() at an address supplied by the filter.
+    Result<void> entry(const FileParts& parts, std::uint64_t address, Bytes key, Record& record, Pin&) const {
         if (address >= parts.footer.data_bytes) return parts.damaged(address, "its filter points beyond the data");
         if (!checked_pages_.test(address / page_bytes) || pages_.is_cold()) KVILT_TRY(load_entry(parts, address));
-        if (entry::read(data_ + address, data_ + parts.footer.data_bytes, record) == nullptr)
+        if (!restart_point::read(data_ + address, data_ + parts.footer.data_bytes, key, record))
             return parts.damaged(address, "its filter points to an invalid entry");
         if (record.cell.value.size() >= large_bytes) [[unlikely]]
             pages_.request(address, address + record.key.size() + record.cell.value.size());
@@ -149,7 +149,7 @@ private:
     }
 
     // Returns the range that reading the entry at `address` will access: its whole block if that has yet to be
-    // verified, and otherwise as many bytes as the block's average entry has.
+    // verified, and otherwise as many bytes as the block's average restart point has.
     KVILT_DECL std::pair<std::uint64_t, std::uint64_t> extent(const FileParts& parts, std::size_t block,
                                                               std::uint64_t address) const noexcept;
 

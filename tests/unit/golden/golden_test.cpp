@@ -1,5 +1,5 @@
-// Checks that files in format version 1 stay readable, whether version 0.1.0 or the current code wrote them, and that
-// the bytes kvilt writes do not change unnoticed. See docs/formats/README.md.
+// Checks that files in every format version stay readable, whether version 0.1.0 or the current code wrote them, and
+// that the bytes kvilt writes do not change unnoticed. See docs/formats/README.md.
 #include <doctest/doctest.h>
 
 #include "../../golden/stores.hpp"
@@ -208,6 +208,21 @@ TEST_CASE("the golden store with erased ranges is readable even after a compacti
     store.compact().value();
     CHECK(store.stats().table_entries == expected("erased").size());
     CHECK(pairs_of(store) == expected("erased"));
+}
+
+TEST_CASE("the golden store with prefix-compressed keys is readable") {
+    const auto world = copy_of(by_today, "urls");
+    auto store = golden::Tree::open("urls", {}, world->environment()).value();
+    const Pairs wanted = expected("urls");
+    for (const auto& [key, value] : wanted) CHECK(store.get(key).value() == value);
+    CHECK(pairs_of(store) == wanted);
+    auto next = wanted.rbegin();
+    for (const auto [key, value] : store.scan(all()).reverse())
+        REQUIRE((next != wanted.rend() && key == next++->first));
+    CHECK((next == wanted.rend()));
+    CHECK(store.verify());
+    store.compact().value();
+    CHECK(pairs_of(store) == wanted);
 }
 
 TEST_CASE("the golden maps are readable with their types") {

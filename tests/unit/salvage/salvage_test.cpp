@@ -145,7 +145,7 @@ Keys keys_around(Bytes file, std::size_t offset) {
     const BlockPlace place = index.place(number);
     const BlockView block(file.substr(place.offset, index.end(number) - place.offset - BlockTrailer::bytes),
                           place.count, place.skip);
-    for (std::size_t n = 0; n < block.count(); ++n) found.emplace(block.record(n).key);
+    block.for_each([&](const Record& record) { found.emplace(record.key); });
     return found;
 }
 
@@ -178,6 +178,28 @@ struct Account {
 using Accounts = Table<Account, PrimaryKey<&Account::id>, kvilt::Index<&Account::owner>>;
 
 } // namespace
+
+TEST_CASE("salvage rebuilds prefix-compressed keys and loses only those in the damaged block") {
+    MemoryWorld world(small_files);
+    Content content;
+    Tree store = open<Tree>(world).value();
+    for (int n = 0; n < keys; ++n) {
+        const std::string url = "https://www.example.com/" + key(n);
+        store.put(url, content[url] = "value " + std::to_string(n)).value();
+    }
+    store.flush().value();
+    store.close().value();
+    for (const auto& [path, bytes] : files_in(world))
+        if (path.contains("/table-"))
+            for (const std::string& lost : keys_around(bytes, bytes.find("value 45"))) content.erase(lost);
+    REQUIRE(content.size() > keys / 2);
+    damage(world, "table-", "value 45");
+    CHECK(salvage_store<Tree>(world).value().losses.size() == 1);
+    const Tree saved = open<Tree>(world, "saved").value();
+    Content found;
+    for (const auto [url, value] : saved.scan(all())) found.emplace(url, value);
+    CHECK(found == content);
+}
 
 TEST_CASE_TEMPLATE("a flipped bit never gets a valid checksum and salvage recovers every key outside its block", S,
                    Tree, Bitcask, Shards) {
@@ -597,7 +619,7 @@ TEST_CASE("salvage does not mistake a file of a newer format for a damaged one")
         } else if (kind == "/table-") {
             const std::size_t at = bytes.size() - table_file::Footer::bytes;
             auto footer = table_file::Footer::read(Bytes(bytes).substr(at), bytes.size()).value();
-            ++footer.format_version;
+            footer.format_version = table_file::version_with_groups + 1;
             bytes.resize(at);
             footer.append_to(bytes);
         }

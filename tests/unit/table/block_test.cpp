@@ -8,6 +8,18 @@ using namespace kvilt::table_file;
 
 namespace {
 
+OwnedRecord owned(const Record& record) { return {.key = std::string(record.key), .sequence = record.sequence}; }
+
+// `count` records whose keys consist of `prefix_bytes` equal bytes and a letter.
+Records with_prefix(std::size_t prefix_bytes, std::size_t count, std::size_t value_bytes = 1) {
+    Records records;
+    for (std::size_t n = 0; n < count; ++n)
+        records.push_back({.key = std::string(prefix_bytes, 'p') + static_cast<char>('A' + n),
+                           .sequence = 1,
+                           .value = std::string(value_bytes, 'v')});
+    return records;
+}
+
 struct Built {
     explicit Built(const Records& records) {
         BlockBuilder builder(256_KiB);
@@ -18,6 +30,20 @@ struct Built {
         skip = trailer.skip;
     }
     BlockView view() const { return {body, count, skip}; }
+    Records first_records() const {
+        Records records;
+        for (std::size_t restart = 0; restart < count; ++restart)
+            records.push_back(owned(view().first_record(restart)));
+        return records;
+    }
+    bool holds(const Records& records) const {
+        std::size_t seen = 0, equal = 0;
+        view().for_each([&](const Record& record) {
+            equal += seen < records.size() && same(record, records[seen]);
+            ++seen;
+        });
+        return seen == records.size() && equal == seen;
+    }
     std::string body{};
     std::size_t count = 0;
     std::size_t skip = 0;
@@ -25,7 +51,7 @@ struct Built {
 
 } // namespace
 
-TEST_CASE("searching a block finds the first entry at or after any key") {
+TEST_CASE("searching a block finds the first restart point at or after any key") {
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);
@@ -33,12 +59,14 @@ TEST_CASE("searching a block finds the first entry at or after any key") {
         const Records records = edge_case_records(random(), 1 + random() % 40, 1 + random() % 3);
         const Built block(records);
         REQUIRE(block.view().body_defect() == nullptr);
+        REQUIRE(block.holds(records));
+        const Records firsts = block.first_records();
         for (int probe = 0; probe < 60; ++probe) {
             const std::string key = probe % 2 == 0 ? edge_case_key(random) : records[random() % records.size()].key;
             const auto expected = std::lower_bound(
-                records.begin(), records.end(), key,
+                firsts.begin(), firsts.end(), key,
                 [](const OwnedRecord& record, const std::string& wanted) { return record.key < wanted; });
-            REQUIRE(block.view().lower_bound(key) == static_cast<std::size_t>(expected - records.begin()));
+            REQUIRE(block.view().lower_bound(key) == static_cast<std::size_t>(expected - firsts.begin()));
         }
     }
 }
@@ -46,8 +74,7 @@ TEST_CASE("searching a block finds the first entry at or after any key") {
 TEST_CASE("keys that only differ after their heads are found correctly") {
     Records records;
     for (int i = 0; i < 100; ++i)
-        records.push_back(
-            {.key = (i == 0 ? "a" : "shared prefix, then more of it " + std::to_string(100 + i)), .sequence = 1});
+        records.push_back({.key = (i == 0 ? "a" : "shared prefix, and " + std::to_string(100 + i)), .sequence = 1});
     const Built block(records);
     CHECK(block.skip == 0);
     for (std::size_t i = 0; i < records.size(); ++i) {
@@ -68,18 +95,64 @@ TEST_CASE("small records have little overhead") {
     CHECK(entry::bytes(record.record()) == 120); // 16 + 99 bytes and a header of 5
 }
 
+TEST_CASE("entries are grouped only where their keys share a long prefix that is much of the entry") {
+    CHECK(Built(with_prefix(23, 40)).count == 40);
+    CHECK(Built(with_prefix(24, 40)).count == 3); // 16 + 16 + 8
+    CHECK(Built(with_prefix(24, 40, 100)).count == 40);
+    CHECK(Built(with_prefix(GroupReader::key_bytes_max - 1, 40)).count == 3);
+    CHECK(Built(with_prefix(GroupReader::key_bytes_max, 40)).count == 40);
+    CHECK(Built(with_prefix(60, 16)).body.size() == 176); // 16 whole entries would take 1,312 bytes
+}
+
+TEST_CASE("the prefix of a collection does not put its rows into groups") {
+    const auto restarts = [](std::size_t own_bytes) {
+        Records rows = with_prefix(own_bytes, 16);
+        for (OwnedRecord& row : rows) row.key.insert(0, std::string(row_marker) + "map's id.");
+        return Built(rows).count;
+    };
+    CHECK(restarts(16) == 16);
+    CHECK(restarts(40) == 1);
+}
+
+TEST_CASE("an old version of a key never starts a group") {
+    const Records records = with_prefix(30, 3);
+    BlockBuilder builder(4_KiB);
+    CHECK(builder.add(records[0].record(), false) == 0);
+    const std::size_t second = builder.add(records[1].record());
+    CHECK(second != 0);
+    CHECK(builder.add(records[2].record()) == second);
+}
+
+TEST_CASE("entries that are out of order within a group or after it are detected") {
+    for (std::size_t first = 0; first < 19; ++first) {
+        CAPTURE(first);
+        Records records = with_prefix(30, 20);
+        std::swap(records[first], records[first + 1]);
+        CHECK(Built(records).view().body_defect() != nullptr);
+        records[first].key = records[first + 1].key; // two versions with the same sequence number
+        CHECK(Built(records).view().body_defect() != nullptr);
+    }
+}
+
+TEST_CASE("a group that would rebuild an overlong key or share more than the previous key has is rejected") {
+    Built block(with_prefix(GroupReader::key_bytes_max - 1, 2));
+    const std::size_t second = block.body.find("Av") + 2; // `shared` takes two bytes, and the key's length follows
+    SUBCASE("a suffix of two bytes") { block.body[second + 2] = 2 << 2 | 1; }
+    SUBCASE("a prefix of 1025 bytes") { block.body.replace(second, 2, "\x81\x08"); }
+    CHECK(Bytes(block.view().body_defect()) == "an entry is malformed");
+}
+
 TEST_CASE("a block with any byte changed is safe to search and is malformed or has different entries") {
-    const Records records = edge_case_records(5, 12, 2);
+    Records records;
+    SUBCASE("awkward keys") { records = edge_case_records(5, 12, 2); }
+    SUBCASE("two groups") { records = with_prefix(30, 20); }
     Built block(records);
     for (std::size_t at = 0; at < block.body.size(); ++at)
         for (int bit = 0; bit < 8; ++bit) {
             const char before = block.body[at];
             block.body[at] = static_cast<char>(before ^ (1 << bit));
             if (block.view().body_defect() == nullptr) {
-                bool differs = false;
-                for (std::size_t i = 0; i < records.size(); ++i)
-                    differs = differs || !same(block.view().record(i), records[i]);
-                REQUIRE(differs);
+                REQUIRE_FALSE(block.holds(records));
                 for (const OwnedRecord& record : records)
                     REQUIRE(block.view().lower_bound(record.key) <= records.size());
             }
@@ -88,7 +161,7 @@ TEST_CASE("a block with any byte changed is safe to search and is malformed or h
 }
 
 TEST_CASE("keys are found wherever they differ from the common prefix or from a head") {
-    for (const std::size_t prefix : {1U, 7U, 8U, 9U, 15U, 16U, 17U, 40U})
+    for (const std::size_t prefix : {1U, 7U, 8U, 9U, 15U, 16U, 17U, 23U})
         for (std::size_t rest = 1; rest < 10; ++rest) {
             Records records;
             for (const char first : {'a', 'b', 'c'})
@@ -99,7 +172,7 @@ TEST_CASE("keys are found wherever they differ from the common prefix or from a 
             REQUIRE(block.skip == prefix);
             REQUIRE(block.view().body_defect() == nullptr);
             for (std::size_t n = 0; n < records.size(); ++n) {
-                const auto key = static_cast<std::size_t>(block.view().record(n).key.data() - block.body.data());
+                const auto key = static_cast<std::size_t>(block.view().first_record(n).key.data() - block.body.data());
                 for (std::size_t at = 0; at < prefix + std::min<std::size_t>(rest, 8); ++at) {
                     CAPTURE(at);
                     block.body[key + at] = static_cast<char>(block.body[key + at] ^ 1);

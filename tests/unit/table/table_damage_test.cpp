@@ -19,10 +19,11 @@ using namespace kvilt::test;
 
 namespace {
 
+// The later keys have a long prefix, so that they form groups.
 Records few_records() {
     Records records;
     for (int i = 0; i < 14; ++i)
-        records.push_back({.key = "key" + std::to_string(10 + i * i % 3 + i),
+        records.push_back({.key = "key" + std::string(i < 6 ? 0 : 40, 'p') + std::to_string(10 + i * i % 3 + i),
                            .sequence = static_cast<Sequence>(50 - i),
                            .stamp = i % 3 == 0 ? "stamp" : "",
                            .value = std::string(static_cast<std::size_t>(i * 9), static_cast<char>('a' + i))});
@@ -95,7 +96,7 @@ void forge_checksums(std::string& bytes) {
     char* const end = bytes.data() + bytes.size() - Footer::bytes;
     coding::store(end + 88, checksum64({end, 88}, 0));
     const auto read = Footer::read({end, Footer::bytes}, bytes.size());
-    if (!read || read->format_version != version) return;
+    if (!read || !read->is_supported()) return;
     Footer footer = *read;
     const auto section = [&](std::uint64_t offset, std::uint64_t length) {
         return checksum64(Bytes(bytes).substr(offset, length), footer.seed(offset));

@@ -148,6 +148,38 @@ TEST_CASE_TEMPLATE("an SSTable returns exactly the records that were written", C
     check_all<C>(edge_case_records(seed, 600, 3), seed, {});
 }
 
+TEST_CASE_TEMPLATE("prefix-compressed keys and their versions are found from every direction", C, COMPOSITIONS) {
+    std::set<std::string> keys;
+    for (std::uint64_t n = 0; n < 150; ++n) {
+        const std::string key = "https://www.example.com/" + std::string(mix(n) % 3 * 20, 'd') + std::to_string(n);
+        keys.insert({key, key + std::string(n % 50 == 0 ? 1000 : n % 40, '\0')});
+    }
+    Records records;
+    for (const std::string& key : keys)
+        for (Sequence version = 1 + hash_key(key) % (hash_key(key) % 20 == 0 ? 90 : 3); version > 0; --version) {
+            const std::uint64_t draw = mix(records.size());
+            records.push_back({.key = key,
+                               .sequence = version << 3 * (key.size() % 16),
+                               .kind = draw % 5 == 0 ? Kind::tombstone : Kind::put,
+                               .stamp = draw % 7 == 0 ? "stamp" : "",
+                               .value = std::string(draw % 5 == 0 ? 0 : draw % (draw % 31 == 0 ? 700 : 12), 'v')});
+        }
+    check_all<C>(records, 1, {.block_bytes = block_bytes});
+    check_all<C>(records, 1, {});
+}
+
+TEST_CASE("only a file with prefix-compressed keys has format version 2") {
+    const auto version_with = [](const std::string& prefix) {
+        Fixture fixture;
+        Records records{{.key = prefix + "1", .sequence = 1}, {.key = prefix + "2", .sequence = 1}};
+        records.push_back({.key = "z", .sequence = 1, .value = std::string(5000, 'v')}); // a last block without groups
+        fixture.build<filter::Locator, compression::None>(records);
+        return int{fixture.bytes()[fixture.bytes().size() - table_file::Footer::bytes + 8]};
+    };
+    CHECK(version_with("user/") == 1);
+    CHECK(version_with("https://www.example.com/") == 2);
+}
+
 TEST_CASE_TEMPLATE("one key can have versions in many blocks", C, COMPOSITIONS) {
     Records records{{.key = "a", .sequence = 7}};
     for (Sequence sequence = 3000; sequence > 2000; --sequence)
@@ -197,7 +229,7 @@ TEST_CASE("files of another store or another format version are rejected") {
     CHECK(stranger.error() == Errc::incompatible);
     std::string& bytes = fixture.bytes();
     char* const footer = bytes.data() + bytes.size() - table_file::Footer::bytes;
-    footer[8] = 2;
+    footer[8] = 3;
     coding::store(footer + 88, checksum64({footer, 88}, 0));
     const auto newer = Right::open(fixture.context, file, cache_of<Right>());
     REQUIRE_FALSE(newer);

@@ -41,6 +41,19 @@ struct Record {
     Cell cell{};           ///< The value or tombstone.
 };
 
+/// @cond
+namespace detail {
+
+// Whether the key directly precedes the value (as in the WAL) or the stamp (as in an SSTable), and so lives as long as
+// they do. A prefix-compressed key does not: it has been rebuilt in a buffer that is reused for the next key.
+[[gnu::always_inline]] inline bool has_inline_key(const Record& record) noexcept {
+    const char* const end = record.key.data() + record.key.size();
+    return end == record.cell.value.data() || end == record.cell.stamp.data();
+}
+
+} // namespace detail
+/// @endcond
+
 /// A record as it is laid out in a WAL segment; see docs/formats/log.md.
 ///
 /// The object is an 8-byte aligned header, followed in memory by the stamp, the key and the value, and padded with

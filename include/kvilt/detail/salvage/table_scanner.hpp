@@ -66,6 +66,7 @@ private:
     std::uint64_t taken_ = 0;          // the end of the last intact block
     std::string lost_from_{};          // the smallest key whose newest version may be in a later block
     std::deque<std::string> bodies_{}; // backs the current records
+    std::deque<std::string> keys_{};   // their keys, where these were prefix-compressed
 };
 
 } // namespace kvilt::salvaging

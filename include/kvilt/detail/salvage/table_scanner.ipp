@@ -13,6 +13,7 @@ KVILT_DECL TableScanner::TableScanner(FileSystem& files, Table table, std::uint6
 KVILT_DECL Result<void> TableScanner::next(std::vector<Record>& records, std::vector<SalvageLoss>& losses) {
     records.clear();
     bodies_.clear();
+    keys_.clear();
     KVILT_TRY_ASSIGN(file, DamagedFile::open(*files_, table_.path));
     if (searched_ == 0) KVILT_TRY(read_footer(file));
     const std::uint64_t end = footer_ ? footer_->data_bytes : file.size() / 8 * 8;
@@ -35,7 +36,7 @@ KVILT_DECL Result<void> TableScanner::read_footer(const DamagedFile& file) {
     KVILT_TRY_ASSIGN(tail, file.read(file.size() - std::min<std::uint64_t>(file.size(), Footer::bytes), Footer::bytes));
     const auto footer = Footer::read(tail, file.size());
     if (!footer) return {};
-    if (footer->format_version != table_file::version)
+    if (!footer->is_supported())
         return failure(Errc::incompatible, "salvage", table_.path + " was written by a newer version of kvilt");
     footer_ = *footer;
     return {};
@@ -63,10 +64,13 @@ KVILT_DECL Result<void> TableScanner::try_block(const DamagedFile& file, Bytes b
     const table_file::BlockView block(kept.substr(0, trailer.body_bytes), trailer.count, trailer.skip);
     if (block.body_defect() != nullptr) return {};
     if (end - size != taken_) { // the lost blocks may have held a newer version of this block's first key
-        const Bytes first = block.record(0).key;
+        const Bytes first = block.first_record(0).key;
         add_loss(losses, footer_ && footer_->single_version ? std::string(first) : after(first));
     }
-    for (std::size_t n = 0; n < block.count(); ++n) records.push_back(block.record(n));
+    block.for_each([&](Record record) {
+        if (!detail::has_inline_key(record)) record.key = keys_.emplace_back(record.key);
+        records.push_back(record);
+    });
     lost_from_ = after(records.back().key);
     taken_ = end;
     return {};

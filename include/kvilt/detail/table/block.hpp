@@ -1,168 +1,27 @@
-// An SSTable data block: the entries, followed by their key heads and their offsets.
+// An SSTable data block: the restart points, followed by their key heads and their offsets.
 // docs/formats/table.md
 //
 //   stored block   payload | zeros | trailer (24 bytes)
-//   body           entries, each 8-byte aligned | u64 heads[count] | u16 offsets[count] | zeros to 8
+//   body           restart points, each 8-byte aligned | u64 heads[count] | u16 offsets[count] | zeros to 8
 //
-// The payload is the body, possibly compressed. All keys in a block share a prefix of `skip` bytes. A key's head is the
-// next eight bytes as a big-endian integer, so a search can compare integers instead of keys.
+// The payload is the body, possibly compressed. A restart point begins with a whole key, and is either one entry or a
+// group of prefix-compressed entries. All keys in a block share a prefix of `skip` bytes. A key's head is the next
+// eight bytes as a big-endian integer, so a search can compare integers instead of keys.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
-#include <kvilt/core/storage/record.hpp>
-#include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
+#include <kvilt/detail/table/encoding/entry_group.hpp>
 #include <kvilt/table/compression.hpp>
 
 #include <algorithm>
-#include <bit>
+#include <array>
 
 namespace kvilt::table_file {
 
-inline constexpr std::size_t entry_unit = 8; // alignment of entries
-inline constexpr std::size_t entries_max = 65'535;
+inline constexpr std::size_t restarts_max = 65'535;
 inline constexpr std::size_t skip_max = 255;
 inline constexpr std::size_t expansion_max = 1024; // maximum ratio of a body's size to its stored size
-
-inline std::size_t common_prefix(Bytes a, Bytes b) noexcept {
-    const std::size_t limit = std::min(a.size(), b.size());
-    std::size_t at = 0;
-    while (at < limit && a[at] == b[at]) ++at;
-    return at;
-}
-
-inline bool zeros(Bytes bytes) noexcept {
-    return std::all_of(bytes.begin(), bytes.end(), [](char byte) { return byte == 0; });
-}
-
-// entry  varint key_bytes << 2 | has_stamp << 1 | kind | varint value_bytes | varint sequence
-//        | varint stamp_bytes, if has_stamp | key | stamp | value | zeros to 8
-namespace entry {
-
-inline constexpr std::size_t varint_bytes(std::uint64_t value) noexcept {
-    return (static_cast<std::size_t>(std::bit_width(value | 1)) + 6) / 7;
-}
-
-// The encoded size of `record`, including padding.
-inline std::size_t bytes(const Record& record) noexcept {
-    const std::size_t key = record.key.size(), stamp = record.cell.stamp.size(), value = record.cell.value.size();
-    const std::size_t header = varint_bytes(key << 2) + varint_bytes(value) + varint_bytes(record.sequence) +
-                               (stamp == 0 ? 0 : varint_bytes(stamp));
-    return round_up(header + key + stamp + value, entry_unit);
-}
-
-// Encodes `record` at `to` and returns the address of its key. `size` must equal bytes(record).
-inline const char* write(char* to, const Record& record, std::size_t size) noexcept {
-    const Cell& cell = record.cell;
-    std::memset(to + size - entry_unit, 0, entry_unit); // the padding; the data may overwrite it
-    to = coding::put_varint(to, record.key.size() << 2 | (cell.stamp.empty() ? 0U : 2U) |
-                                    static_cast<std::uint8_t>(cell.kind));
-    to = coding::put_varint(to, cell.value.size());
-    to = coding::put_varint(to, record.sequence);
-    if (!cell.stamp.empty()) to = coding::put_varint(to, cell.stamp.size());
-    const char* const key = to;
-    to = std::copy(record.key.begin(), record.key.end(), to);
-    to = std::copy(cell.stamp.begin(), cell.stamp.end(), to);
-    std::copy(cell.value.begin(), cell.value.end(), to);
-    return key;
-}
-
-inline bool take_varint(const char*& at, const char* limit, std::uint64_t& value) noexcept {
-    if (at < limit && static_cast<std::uint8_t>(*at) < 0x80) [[likely]] {
-        value = static_cast<std::uint8_t>(*at++);
-        return true;
-    }
-    value = 0;
-    for (unsigned shift = 0; shift < 63 && at < limit; shift += 7) {
-        const auto byte = static_cast<std::uint8_t>(*at++);
-        value |= static_cast<std::uint64_t>(byte & 0x7f) << shift;
-        if (byte < 0x80) return true;
-    }
-    return false;
-}
-
-// Fast path that decodes the most common kind of header from a single word. Such a header has no stamp and is at most
-// eight bytes long, with a one-byte key length and a one- or two-byte value length.
-struct ShortHeader {
-    std::size_t bytes;
-    std::uint64_t value;
-    std::uint64_t sequence;
-
-    // Whether the header that starts with `word` qualifies for the fast path.
-    [[gnu::always_inline]] static bool fits(std::uint64_t word) noexcept {
-        return (word & 0x82) == 0 && (word & 0x80'8000) != 0x80'8000 && varint_ends(word) != 0;
-    }
-
-    // Requires fits(word).
-    [[gnu::always_inline]] explicit ShortHeader(std::uint64_t word) noexcept {
-        const std::size_t before = size_bytes(word);
-        const std::uint64_t rest = word >> 8 * before;
-        const std::uint64_t ends = varint_ends(word);
-        bytes = before + 1 + static_cast<unsigned>(std::countr_zero(ends)) / 8;
-        value = (word >> 8 & 0x7f) | (before == 3 ? word >> 9 & 0x3f80 : 0);
-        // Pack the 7-bit varint groups into 14-bit groups, and then into 28-bit groups.
-        const std::uint64_t bytes_of_7 = rest & (ends ^ (ends - 1)) & ~highs;
-        const std::uint64_t of_14 = (bytes_of_7 & 0x007f'007f'007f'007f) | (bytes_of_7 & 0x7f00'7f00'7f00'7f00) >> 1;
-        const std::uint64_t of_28 = (of_14 & 0x0000'3fff'0000'3fff) | (of_14 & 0x3fff'0000'3fff'0000) >> 2;
-        sequence = (of_28 & 0x0fff'ffff) | of_28 >> 32 << 28;
-    }
-
-private:
-    static constexpr std::uint64_t highs = 0x8080'8080'8080'8080;
-
-    // The number of bytes (2 or 3) taken by the two lengths that precede the sequence number.
-    [[gnu::always_inline]] static std::size_t size_bytes(std::uint64_t word) noexcept { return 2 + (word >> 15 & 1); }
-
-    // Sets the high bit of every byte after the lengths that could terminate a varint.
-    [[gnu::always_inline]] static std::uint64_t varint_ends(std::uint64_t word) noexcept {
-        return (~word & highs) >> 8 * size_bytes(word);
-    }
-};
-
-// The slow path of read(), which handles any header.
-[[gnu::noinline]] inline const char* read_any(const char* at, const char* limit, Record& record) noexcept {
-    const char* const begin = at;
-    std::uint64_t key = 0, value = 0, sequence = 0, stamp = 0;
-    if (!take_varint(at, limit, key) || !take_varint(at, limit, value) || !take_varint(at, limit, sequence))
-        return nullptr;
-    const auto kind = static_cast<Kind>(key & 1);
-    if ((key & 2) != 0 && !take_varint(at, limit, stamp)) return nullptr;
-    key >>= 2;
-    constexpr std::size_t key_most = key_bytes_max + key_prefix_bytes_max;
-    if (key > key_most || value > value_bytes_max || stamp > stamp_bytes_max || sequence > sequence_max) return {};
-    const std::size_t bytes = round_up(static_cast<std::size_t>(at - begin) + key + stamp + value, entry_unit);
-    if (bytes > static_cast<std::size_t>(limit - begin)) return nullptr;
-    record = {{at, key}, sequence, {kind, {at + key, stamp}, {at + key + stamp, value}}};
-    return begin + bytes;
-}
-
-// Decodes the entry at `at` into `record`. Returns the end of the entry, including padding, or null if the entry is
-// malformed. Never reads at or past `limit`, so it is safe on corrupt input.
-[[gnu::always_inline]] inline const char* read(const char* at, const char* limit, Record& record) noexcept {
-    if (limit - at < std::ptrdiff_t{entry_unit}) [[unlikely]]
-        return nullptr;
-    const std::uint64_t word = coding::load<std::uint64_t>(at);
-    if (!ShortHeader::fits(word)) [[unlikely]]
-        return read_any(at, limit, record);
-    const ShortHeader header(word);
-    const std::size_t key = word >> 2 & 0x1f;
-    const std::size_t bytes = round_up(header.bytes + key + header.value, entry_unit);
-    if (bytes > static_cast<std::size_t>(limit - at)) [[unlikely]]
-        return nullptr;
-    const char* const data = at + header.bytes;
-    record.key = {data, key};
-    record.sequence = header.sequence;
-    record.cell = {static_cast<Kind>(word & 1), {data + key, 0}, {data + key, header.value}};
-    return at + bytes;
-}
-
-// Whether a decoded entry's padding is all zeros. `end` is the pointer that read() returned.
-inline bool padding_is_zero(const Record& record, const char* end) noexcept {
-    const auto padding = static_cast<std::size_t>(end - record.cell.value.data()) - record.cell.value.size();
-    return padding == 0 || coding::load<std::uint64_t>(end - entry_unit) >> (64 - 8 * padding) == 0;
-}
-
-} // namespace entry
 
 // A view of an 8-byte-aligned block body in memory. The body must pass body_defect() before it is searched or read.
 class BlockView {
@@ -172,35 +31,53 @@ public:
         : data_(body.data()), entries_bytes_(static_cast<std::uint32_t>(entries_bytes(body.size(), count))),
           count_(static_cast<std::uint16_t>(count)), skip_(static_cast<std::uint8_t>(skip)) {}
 
-    // The total size of the entries in a body, or 0 if the body cannot hold `count` entries.
+    // The total size of the entries in a body, or 0 if the body cannot hold `count` restart points.
     static std::size_t entries_bytes(std::size_t body, std::size_t count) noexcept {
         const std::size_t tail = tail_bytes(count);
         return count == 0 || body < tail + count * entry_unit || body % 8 != 0 ? 0 : body - tail;
     }
     static std::size_t tail_bytes(std::size_t count) noexcept { return count * 8 + round_up(count * 2, 8); }
 
-    std::size_t count() const noexcept { return count_; }
+    std::size_t count() const noexcept { return count_; } // the number of restart points
     const char* entries_end() const noexcept { return data_ + entries_bytes_; }
-    std::uint64_t head(std::size_t ordinal) const noexcept {
-        return coding::load<std::uint64_t>(entries_end() + ordinal * 8);
+    std::uint64_t head(std::size_t restart) const noexcept {
+        return coding::load<std::uint64_t>(entries_end() + restart * 8);
     }
-    std::size_t offset(std::size_t ordinal) const noexcept {
-        return std::size_t{coding::load<std::uint16_t>(entries_end() + count_ * std::size_t{8} + ordinal * 2)} *
+    std::size_t offset(std::size_t restart) const noexcept {
+        return std::size_t{coding::load<std::uint16_t>(entries_end() + count_ * std::size_t{8} + restart * 2)} *
                entry_unit;
     }
     const char* entry_at(std::size_t offset) const noexcept { return data_ + offset; }
 
-    Record record(std::size_t ordinal) const noexcept {
+    // The first entry of a restart point.
+    Record first_record(std::size_t restart) const noexcept {
         Record record;
-        entry::read(data_ + offset(ordinal), entries_end(), record);
+        restart_point::read_first(data_ + offset(restart), entries_end(), record);
         return record;
     }
 
-    // Prefetches the entry and the next few entries.
-    void prefetch(std::size_t ordinal) const noexcept { prefetch_lines(data_ + offset(ordinal), 16); }
+    // The group at a restart point, which is empty if the restart point is a single entry.
+    GroupReader group(std::size_t restart) const noexcept {
+        const char* const at = data_ + offset(restart);
+        return GroupReader::starts_at(at, entries_end()) ? GroupReader(at, entries_end()) : GroupReader();
+    }
 
-    // The index of the first entry whose key is >= `key`, or count() if there is none. That entry is the newest version
-    // of its key in this block.
+    // Calls visit(const Record&) for every entry in order. The key is valid only during the call.
+    template <class Visit>
+    void for_each(Visit visit) const {
+        std::array<char, GroupReader::key_bytes_max> key;
+        for (std::size_t restart = 0; restart < count_; ++restart) {
+            GroupReader entries = group(restart);
+            if (!entries.has_next()) visit(first_record(restart));
+            for (Record record; entries.next(record, key.data());) visit(record);
+        }
+    }
+
+    // Prefetches the entry and the next few entries.
+    void prefetch(std::size_t restart) const noexcept { prefetch_lines(data_ + offset(restart), 16); }
+
+    // The first restart point whose first key is >= `key`, or count() if there is none. If a group precedes it, that
+    // group may also hold keys >= `key`.
     std::size_t lower_bound(Bytes key) const noexcept { return lower_bound(key, guess(key)); }
 
     // lower_bound() split into two steps. guess() compares only heads, and is correct if the key has the block's common
@@ -211,7 +88,7 @@ public:
     }
     std::size_t lower_bound(Bytes key, std::size_t guess) const noexcept {
         if (skip_ != 0) {
-            const Bytes prefix = record(std::min(guess, count() - 1)).key.substr(0, skip_);
+            const Bytes prefix = first_record(std::min(guess, count() - 1)).key.substr(0, skip_);
             const int order = key.substr(0, skip_).compare(prefix);
             if (order != 0) return order < 0 ? 0 : count_;
         }
@@ -222,7 +99,7 @@ public:
         while (high < count_ && head(high) == head_wanted) ++high;
         while (low < high) {
             const std::size_t middle = (low + high) / 2;
-            if (record(middle).key < key)
+            if (first_record(middle).key < key)
                 low = middle + 1;
             else
                 high = middle;
@@ -235,6 +112,13 @@ public:
     const char* body_defect() const noexcept;
 
 private:
+    const char* group_defect(const char* at, Record& first, const char*& end) const noexcept;
+
+    // `order` is the result of comparing the two keys.
+    static bool in_order(int order, Sequence before, Sequence after) noexcept {
+        return order < 0 || (order == 0 && before > after);
+    }
+
     std::size_t first_head(std::size_t low, std::size_t length, std::uint64_t wanted) const noexcept {
         while (length > 0) {
             const std::size_t half = length / 2;
@@ -269,21 +153,28 @@ inline const char* BlockView::body_defect() const noexcept {
     const char* at = data_;
     const char* prefix = nullptr;
     std::uint64_t head_before = 0;
-    for (std::size_t ordinal = 0; ordinal < count_; ++ordinal) {
+    for (std::size_t restart = 0; restart < count_; ++restart) {
         Record record;
-        const char* const end = entry::read(at, entries_end(), record);
-        if (end == nullptr) return "an entry is malformed";
-        if (offset(ordinal) != static_cast<std::size_t>(at - data_)) return "an offset does not match its entry";
-        if (!entry::padding_is_zero(record, end)) return "padding is not zero";
+        const char* end = entry::read(at, entries_end(), record);
+        if (end == nullptr) [[unlikely]] {
+            Record first; // copies, so that `record` and `end` can stay in registers
+            const char* group_end = nullptr;
+            if (const char* why = group_defect(at, first, group_end)) return why;
+            record = first;
+            end = group_end;
+        } else if (!entry::padding_is_zero(record, end)) {
+            return "padding is not zero";
+        }
+        if (offset(restart) != static_cast<std::size_t>(at - data_)) return "an offset does not match its entry";
         const char* const key = record.key.data();
-        if (ordinal == 0) prefix = key;
+        if (restart == 0) prefix = key;
         if (record.key.size() < skip_ || !alike(key, prefix, skip_)) return "a key lacks the common prefix";
         const std::uint64_t its_head = head_of(key + skip_, record.key.size() - skip_);
-        if (head(ordinal) != its_head) return "a key head does not match its key";
-        if (ordinal != 0 && its_head <= head_before) { // otherwise the heads prove the order
-            const Record before = this->record(ordinal - 1);
+        if (head(restart) != its_head) return "a key head does not match its key";
+        if (restart != 0 && its_head <= head_before) { // otherwise the heads prove the order
+            const Record before = first_record(restart - 1);
             const int order = its_head < head_before ? 1 : before.key.compare(record.key);
-            if (order > 0 || (order == 0 && before.sequence <= record.sequence)) return "entries are out of order";
+            if (!in_order(order, before.sequence, record.sequence)) return "entries are out of order";
         }
         head_before = its_head;
         at = end;
@@ -292,6 +183,34 @@ inline const char* BlockView::body_defect() const noexcept {
     const char* const offsets_end = entries_end() + count_ * std::size_t{10};
     if (!zeros({offsets_end, tail_bytes(count_) - count_ * std::size_t{10}})) return "padding is not zero";
     return nullptr;
+}
+
+// Validates the group at `at`, including the order of its last entry and the next restart point. Sets `first` to its
+// first entry, which the caller validates, and `end` to the end of its padding.
+[[gnu::noinline]] inline const char* BlockView::group_defect(const char* at, Record& first,
+                                                             const char*& end) const noexcept {
+    constexpr const char* malformed = "an entry is malformed";
+    constexpr const char* unordered = "entries are out of order";
+    if (!restart_point::read_first_of_group(at, entries_end(), first)) return malformed;
+    std::array<char, GroupReader::key_bytes_max> buffer;
+    GroupReader entries(at, entries_end());
+    Record last;
+    if (!entries.next(last, buffer.data())) return malformed;
+    while (entries.has_next()) {
+        Record delta;
+        std::size_t shared = 0;
+        if (!entries.next_delta(delta, shared)) return malformed;
+        if (shared < skip_) return "a key lacks the common prefix";
+        if (!in_order(last.key.substr(shared).compare(delta.key), last.sequence, delta.sequence)) return unordered;
+        std::copy(delta.key.begin(), delta.key.end(), buffer.data() + shared);
+        last = {{buffer.data(), shared + delta.key.size()}, delta.sequence, {}};
+    }
+    end = at + round_up(static_cast<std::size_t>(entries.position() - at), entry_unit);
+    if (!zeros({entries.position(), end})) return "padding is not zero";
+    Record next;
+    if (!restart_point::read_first(end, entries_end(), next))
+        return nullptr; // the last restart point, or the caller fails
+    return in_order(last.key.compare(next.key), last.sequence, next.sequence) ? nullptr : unordered;
 }
 
 // The last 24 bytes of a stored block:

@@ -1,6 +1,7 @@
 // Builds the body of a block from records.
 #pragma once
 
+#include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/table/block.hpp>
 
 #include <string>
@@ -9,35 +10,49 @@
 namespace kvilt::table_file {
 
 // Records must be added in ascending key order, and newest first within a key. Not thread-safe.
+//
+// An entry in a group takes longer to read than a whole one, so the builder forms a group only where keys share long
+// prefixes that make up much of their entries.
 class BlockBuilder {
 public:
     explicit BlockBuilder(std::size_t block_bytes) noexcept : block_bytes_(block_bytes) {}
 
-    bool empty() const noexcept { return places_.empty(); }
-    std::size_t count() const noexcept { return places_.size(); }
+    bool empty() const noexcept { return restarts_.empty(); }
+    std::size_t count() const noexcept { return restarts_.size(); }
     std::size_t entries_bytes() const noexcept { return entries_.size(); }
 
     // Whether `record` can be added without exceeding the block size. An empty block accepts any record.
     bool fits(const Record& record) const noexcept {
-        return empty() || (count() < entries_max && entries_.size() + entry::bytes(record) +
-                                                            BlockView::tail_bytes(count() + 1) + BlockTrailer::bytes <=
-                                                        block_bytes_);
+        return empty() || (count() < restarts_max && entries_.size() + entry::bytes(record) +
+                                                             BlockView::tail_bytes(count() + 1) + BlockTrailer::bytes <=
+                                                         block_bytes_);
     }
 
-    // Returns the offset of the entry in the body.
-    std::size_t add(const Record& record) {
-        Place place{.at = entries_.size(), .key_bytes = record.key.size()};
+    // Returns the offset of the record's restart point in the body. `is_newest` is false if the file already has a
+    // version of this key. Such a record never starts a group. Otherwise the locator, which may offer the address of
+    // any key with the same fingerprint, could lead a lookup to an old version.
+    [[gnu::always_inline]] std::size_t add(const Record& record, bool is_newest = true) {
         const std::size_t size = entry::bytes(record);
-        entries_.resize_and_overwrite(place.at + size, [&](char* entries, std::size_t) noexcept {
-            place.key_at = static_cast<std::size_t>(entry::write(entries + place.at, record, size) - entries);
-            return place.at + size; // not the second argument: libstdc++ 12 passes the capacity
+        if (group_entries_ != 0 && try_append_to_group(record, size)) return restarts_.back().at;
+        Restart restart{.at = entries_.size(), .key_bytes = record.key.size()};
+        entries_.resize_and_overwrite(restart.at + size, [&](char* entries, std::size_t) noexcept {
+            restart.key_at = static_cast<std::size_t>(entry::write(entries + restart.at, record, size) - entries);
+            return restart.at + size; // not the second argument: libstdc++ 12 passes the capacity
         });
-        places_.push_back(place);
-        return place.at;
+        restarts_.push_back(restart);
+        group_entries_ = 0;
+        if (record.key.size() >= shared_bytes_min && record.key.size() <= GroupReader::key_bytes_max && is_newest) {
+            group_entries_ = 1;
+            group_end_ = restart.key_at + record.key.size() + record.cell.stamp.size() + record.cell.value.size();
+        }
+        return restart.at;
     }
 
     // The last key added, valid until the next non-const call. The block must not be empty.
-    Bytes key_last() const noexcept { return key_of(places_.back()); }
+    Bytes key_last() const noexcept { return group_entries_ > 1 ? Bytes(group_key_) : key_of(restarts_.back()); }
+
+    // Whether any block of this builder has had a group.
+    bool used_groups() const noexcept { return used_groups_; }
 
     // Completes the body and fills in `trailer` as if the block were uncompressed. The caller may append to the
     // returned string until it calls clear().
@@ -46,37 +61,83 @@ public:
     void clear() noexcept {
         if (entries_.capacity() > keep_bytes_max) entries_ = {};
         entries_.clear();
-        places_.clear();
+        restarts_.clear();
+        group_entries_ = 0;
     }
 
 private:
     static constexpr std::size_t keep_bytes_max = std::size_t{1} << 20; // clear() frees a larger buffer
 
-    // The position of an entry and of its key in entries_.
-    struct Place {
+    // A group starts where a key shares at least `shared_bytes_min` bytes, and a fifth of its entry, with the previous
+    // key. Extending the group needs half as much.
+    static constexpr std::size_t shared_bytes_min = 24;
+    static constexpr std::size_t shared_fraction_min = 5;
+    // Rows of maps and tables must share this much more. Their collection's prefix alone would otherwise put rows with
+    // short keys, such as integers, into groups.
+    static constexpr std::size_t row_prefix_bytes = 20;
+    static constexpr std::size_t group_entries_max = 16; // the restart interval
+
+    bool try_append_to_group(const Record& record, std::size_t whole_bytes);
+
+    // The position of a restart point and of its first key in entries_.
+    struct Restart {
         std::size_t at = 0;
         std::size_t key_at = 0;
         std::size_t key_bytes = 0;
     };
-    Bytes key_of(const Place& place) const noexcept { return {entries_.data() + place.key_at, place.key_bytes}; }
+    Bytes key_of(const Restart& restart) const noexcept {
+        return {entries_.data() + restart.key_at, restart.key_bytes};
+    }
 
     std::size_t block_bytes_;
     std::string entries_;
-    std::vector<Place> places_;
+    std::vector<Restart> restarts_;
+    std::size_t group_entries_ = 0; // in the last restart point; 0 if it cannot become a group
+    std::size_t group_end_ = 0;     // the end of the last entry without padding, if group_entries_ is not 0
+    std::string group_key_;         // the last key, if group_entries_ exceeds 1
+    bool used_groups_ = false;
 };
+
+// The body grows by less than fits() allows for, because an entry in a group needs no head and no offset.
+[[gnu::noinline]] inline bool BlockBuilder::try_append_to_group(const Record& record, std::size_t whole_bytes) {
+    if (group_entries_ == group_entries_max || record.key.size() > GroupReader::key_bytes_max) return false;
+    const std::size_t shared = common_prefix(key_last(), record.key);
+    const std::size_t benefit = group_entries_ == 1 ? shared : 2 * shared;
+    const std::size_t benefit_min = shared_bytes_min + (is_row_key(record.key) ? row_prefix_bytes : 0);
+    if (benefit < benefit_min || benefit * shared_fraction_min < whole_bytes) return false;
+    Restart& restart = restarts_.back();
+    if (group_entries_ == 1) {                                          // turn the previous entry into a group
+        constexpr std::size_t inserted = GroupReader::header_bytes + 1; // and its shared length of 0
+        entries_.insert(restart.at, inserted, '\0');
+        coding::store(entries_.data() + restart.at, group_marker);
+        restart.key_at += inserted;
+        group_end_ += inserted;
+        used_groups_ = true;
+    }
+    const Record delta{record.key.substr(shared), record.sequence, record.cell};
+    const std::size_t size = entry::bytes<1>(delta);
+    const std::size_t entry_at = group_end_ + entry::varint_bytes(shared);
+    entries_.resize(round_up(entry_at + size, entry_unit)); // everything after group_end_ is zero
+    coding::put_varint(entries_.data() + group_end_, shared);
+    entry::write<1>(entries_.data() + entry_at, delta, size);
+    group_end_ = entry_at + size;
+    group_key_.assign(record.key);
+    entries_[restart.at + GroupReader::header_bytes - 1] = static_cast<char>(++group_entries_);
+    return true;
+}
 
 inline std::string& BlockBuilder::finish(BlockTrailer& trailer) {
     const std::size_t end = entries_.size();
     trailer.count = count();
-    trailer.skip = std::min(skip_max, common_prefix(key_of(places_.front()), key_last()));
+    trailer.skip = std::min(skip_max, common_prefix(key_of(restarts_.front()), key_last()));
     entries_.resize(end + BlockView::tail_bytes(count()));
     char* to = entries_.data() + end;
-    for (const Place& place : places_) {
-        coding::store(to, coding::head(key_of(place).substr(trailer.skip)));
+    for (const Restart& restart : restarts_) {
+        coding::store(to, coding::head(key_of(restart).substr(trailer.skip)));
         to += 8;
     }
-    for (const Place& place : places_) {
-        coding::store(to, static_cast<std::uint16_t>(place.at / entry_unit));
+    for (const Restart& restart : restarts_) {
+        coding::store(to, static_cast<std::uint16_t>(restart.at / entry_unit));
         to += 2;
     }
     trailer.body_bytes = trailer.payload_bytes = entries_.size();

@@ -100,7 +100,7 @@ public:
         if (!block_.fits(record)) KVILT_TRY(write_block());
         if (block_.empty() && index_.blocks() > 0)
             separator_ = record.key.substr(0, common_prefix(key_last_, record.key) + 1);
-        const std::uint64_t address = address_ + block_.add(record);
+        const std::uint64_t address = address_ + block_.add(record, order != 0);
         if (order != 0) {
             filter_.add(hash_key(record.key), address / entry_unit);
         } else {
@@ -219,6 +219,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
         return failure(Errc::invalid_argument, "build SSTable", "an SSTable must contain at least one record");
     KVILT_TRY(write_block());
     Footer footer;
+    footer.format_version = block_.used_groups() ? version_with_groups : version_without_groups;
     footer.compression = Compression::kind;
     footer.single_version = single_version_;
     footer.number = number_;

@@ -62,9 +62,9 @@ KVILT_DECL Result<void> FileParts::check_footer(const TableContext& context, con
     const auto refuse = [&](std::string why) {
         return failure(Errc::incompatible, "open SSTable", path + ": " + std::move(why));
     };
-    if (footer.format_version != version)
+    if (!footer.is_supported())
         return refuse("the file has format version " + std::to_string(footer.format_version) +
-                      ", but this build of kvilt reads version " + std::to_string(version) +
+                      ", but this build of kvilt reads versions 1 to " + std::to_string(version_with_groups) +
                       ": open the store with the kvilt release that wrote it");
     if (footer.identity != context.identity) return refuse("the file belongs to another store");
     if (footer.number != file.number)

@@ -39,7 +39,10 @@ struct TableFileOptions {
     static constexpr std::size_t block_bytes_max = std::size_t{256} << 10;
 };
 
-inline constexpr std::uint32_t version = 1;
+// Version 2 adds groups of prefix-compressed entries. A file without them has version 1, which older releases can read.
+inline constexpr std::uint32_t version_without_groups = 1;
+inline constexpr std::uint32_t version_with_groups = 2;
+
 inline constexpr std::size_t filter_alignment = 64;
 
 // Checksums are seeded with the store, the file and the offset, so that misplaced data fails verification.
@@ -52,7 +55,7 @@ inline std::uint64_t seed(std::uint64_t identity, std::uint64_t number, std::uin
 //   | u64 data bytes | u64 filter bytes | u64 index bytes | u64 properties bytes
 //   | u64 filter checksum | u64 index checksum | u64 properties checksum | u64 checksum
 struct Footer {
-    std::uint32_t format_version = version;
+    std::uint32_t format_version = version_without_groups;
     filter::Kind filter = filter::Kind::none;
     compression::Kind compression = compression::Kind::none;
     bool single_version = true; // no key has more than one record
@@ -68,6 +71,9 @@ struct Footer {
 
     static constexpr std::size_t bytes = 96;
     static constexpr Bytes magic = "kvilttbl";
+
+    bool has_groups() const noexcept { return format_version == version_with_groups; }
+    bool is_supported() const noexcept { return format_version == version_without_groups || has_groups(); }
 
     std::uint64_t filter_offset() const noexcept { return round_up(data_bytes, filter_alignment); }
     std::uint64_t index_offset() const noexcept { return filter_offset() + filter_bytes; }
@@ -90,7 +96,7 @@ inline std::expected<Footer, const char*> Footer::read(Bytes from, std::uint64_t
         return std::unexpected("the footer's checksum does not match");
     Footer footer;
     footer.format_version = reader.fixed<std::uint32_t>();
-    if (footer.format_version != version) return footer; // other versions may lay out the rest differently
+    if (!footer.is_supported()) return footer; // other versions may lay out the rest differently
     const auto filter = reader.fixed<std::uint8_t>();
     const auto compression = reader.fixed<std::uint8_t>();
     const auto single_version = reader.fixed<std::uint8_t>();

@@ -33,7 +33,7 @@ public:
 
     struct Found {
         Record record{};
-        Pin pin{}; // the record stays valid while both this pin and the reader exist
+        Pin pin{}; // the record stays valid while this pin, the reader and the key passed to find() exist
     };
 
     // Checks only the footer and that the file matches the manifest, so the time to open a store does not depend on
@@ -167,11 +167,14 @@ private:
             Pin pin;
             KVILT_TRY_ASSIGN(block, blocks.verify(parts, number, pin));
             const Bytes separator = parts.index.separator(number);
-            if (separator > block.record(0).key || (number > 0 && separator < key_before))
+            if (separator > block.first_record(0).key || (number > 0 && separator < key_before))
                 return parts.damaged(parts.index.place(number).offset,
                                      "a separator in the index does not match the block");
-            count(block, counted);
-            key_before = block.record(block.count() - 1).key;
+            block.for_each([&](const Record& record) {
+                ++counted.entries;
+                counted.tombstones += record.cell.kind == Kind::tombstone ? 1 : 0;
+                key_before = record.key;
+            });
         }
         if (counted.entries != file_.entries || counted.tombstones != file_.tombstones)
             return parts.damaged("the number of entries does not match the properties block");
@@ -234,7 +237,7 @@ private:
         Record record;
         const bool hit = filter_->find(hash, [&](std::uint64_t address) {
             blocks_.prefetch(parts_, address * entry_unit);
-            read = blocks_.entry(parts_, address * entry_unit, record, found.pin);
+            read = blocks_.entry(parts_, address * entry_unit, key, record, found.pin);
             return !read || record.key == key;
         });
         if (!read) return std::unexpected(std::move(read).error());
@@ -250,21 +253,22 @@ private:
         const std::size_t first = parts_.index.find(key, parts_.footer.single_version);
         for (std::size_t number = first; number < parts_.index.blocks(); ++number) {
             KVILT_TRY_ASSIGN(block, blocks_.block(parts_, number, found.pin));
-            for (std::size_t i = number == first ? block.lower_bound(key) : 0; i < block.count(); ++i) {
-                const Record record = block.record(i);
+            const auto in_group = [&](std::size_t restart) {
+                return parts_.footer.has_groups() && block.group(restart).find(key, at, found.record);
+            };
+            std::size_t restart = number == first ? block.lower_bound(key) : 0;
+            if (restart > 0 && in_group(restart - 1)) return true;
+            for (; restart < block.count(); ++restart) {
+                const Record record = block.first_record(restart);
                 if (record.key != key) return false;
-                if (record.sequence > at) continue;
-                found.record = record;
-                return true;
+                if (record.sequence <= at) {
+                    found.record = record;
+                    return true;
+                }
+                if (in_group(restart)) return true;
             }
         }
         return false;
-    }
-
-    static void count(const BlockView& block, TableFile& counted) noexcept {
-        counted.entries += block.count();
-        for (std::size_t i = 0; i < block.count(); ++i)
-            counted.tombstones += block.record(i).cell.kind == Kind::tombstone ? 1 : 0;
     }
 
     TableContext context_;

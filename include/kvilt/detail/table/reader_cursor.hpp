@@ -4,6 +4,8 @@
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/detail/table/reader.hpp>
 
+#include <array>
+#include <memory>
 #include <vector>
 
 namespace kvilt::table_file {
@@ -11,6 +13,9 @@ namespace kvilt::table_file {
 // Yields every version of every key, in ascending key order and newest first within a key. The cursor pins its current
 // block in memory. After an error, valid() is false and status() returns the error until the next seek. The reader must
 // outlive the cursor. Not thread-safe.
+//
+// Inside a group, the current key is in the cursor's own buffer, which every move overwrites. Groups can be decoded
+// only forwards, so a step backwards decodes the group again from its start.
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression, reads::ReadsPolicy Reads,
           ThreadsTag Threads>
 class TableReader<Filter, Compression, Reads, Threads>::Cursor {
@@ -43,7 +48,9 @@ public:
     }
     void seek_entry(Bytes key) {
         if (!valid_) return;
-        if (const std::size_t at = block_.lower_bound(key, at_); at < block_.count())
+        const std::size_t at = block_.lower_bound(key, at_);
+        if (reader_->parts_.footer.has_groups() && at > 0 && seek_in_group(at - 1, key)) return;
+        if (at < block_.count())
             position_at(at);
         else
             open_first_entry(number_ + 1);
@@ -53,10 +60,12 @@ public:
     void seek_before(Bytes key) {
         if (!start() || !open_block(block_for(key))) return;
         const std::size_t at = block_.lower_bound(key);
-        if (at > 0)
-            position_at(at - 1);
-        else
+        if (at == 0)
             open_last_entry(number_);
+        else if (!seek_in_group(at - 1, key))
+            position_at_last(at - 1);
+        else if (valid_)
+            previous();
     }
 
     void seek_first() {
@@ -68,7 +77,9 @@ public:
 
     void next() {
         prefetch_ahead(prefetch_distance_);
-        if (at_ + 1 < block_.count()) [[likely]]
+        if (in_group_) [[unlikely]]
+            next_in_group();
+        else if (at_ + 1 < block_.count()) [[likely]]
             position_at(at_ + 1, end_); // entries are contiguous
         else
             open_next_block(number_ + 1);
@@ -76,17 +87,19 @@ public:
 
     void previous() {
         prefetch_ahead(-prefetch_distance_);
-        if (at_ > 0)
-            position_at(at_ - 1);
+        if (in_group_) [[unlikely]]
+            previous_in_group();
+        else if (at_ > 0)
+            position_at_last(at_ - 1);
         else
             open_previous_block();
     }
 
-    // Returns the record that next() or previous() would move to, or null if it is not in this block. Merge uses this
-    // to compare keys before advancing. The record is valid until the cursor moves.
+    // Returns the record that next() or previous() would move to, or null if it is in another block or either record is
+    // in a group. Merge uses this to compare keys before advancing. The record is valid until the cursor moves.
     const Record* peek_next(bool forwards) noexcept {
         const std::size_t there = forwards ? at_ + 1 : at_ - 1;
-        if (there >= block_.count()) return nullptr;
+        if (there >= block_.count() || in_group_) return nullptr;
         peeked_end_ = read_entry(forwards ? end_ : block_.entry_at(block_.offset(there)), peeked_);
         peeked_at_ = there;
         return peeked_end_ == nullptr ? nullptr : &peeked_;
@@ -100,6 +113,12 @@ public:
     Result<void> status() const { return status_; }
 
 private:
+    // Allocated for the first group, so that scans of other files stay small and cheap to create.
+    struct Group {
+        GroupReader reader;
+        std::array<char, GroupReader::key_bytes_max> key;
+    };
+
     // The prefetch distance: 1 KiB or four average entries, whichever is larger. Hardware prefetchers stop at page
     // boundaries, so the cursor prefetches explicitly. Blocks are contiguous, so this also reaches the next block in
     // time.
@@ -109,7 +128,8 @@ private:
     }
     static constexpr std::size_t no_position = ~std::size_t{0};
     void prefetch_ahead(std::ptrdiff_t distance) const noexcept {
-        const auto there = reinterpret_cast<std::uintptr_t>(record_.key.data()) + static_cast<std::uintptr_t>(distance);
+        const auto there =
+            reinterpret_cast<std::uintptr_t>(record_.cell.value.data()) + static_cast<std::uintptr_t>(distance);
         prefetch_lines(there, 3); // may point past the end of the file
     }
 
@@ -141,6 +161,7 @@ private:
     // Must be called before anything else reads the file. Returns false on an error.
     bool start() {
         blocks_walked_ = 0;
+        in_group_ = false;
         valid_ = false;
         auto loaded = reader_->load();
         if (loaded) [[likely]]
@@ -177,7 +198,14 @@ private:
     }
     void open_last_entry(std::size_t number_after) {
         valid_ = false;
-        if (number_after > 0 && open_block(number_after - 1)) position_at(block_.count() - 1);
+        if (number_after > 0 && open_block(number_after - 1)) position_at_last(block_.count() - 1);
+    }
+
+    // These move to the first or the last entry of the restart point `at`. They require that in_group_ is false.
+    void position_at_last(std::size_t at) {
+        position_at(at);
+        if (in_group_) [[unlikely]]
+            while (valid_ && group_->reader.has_next()) read_from_group();
     }
     void position_at(std::size_t at) { position_at(at, block_.entry_at(block_.offset(at))); }
     [[gnu::always_inline]] void position_at(std::size_t at, const char* entry) {
@@ -189,30 +217,69 @@ private:
             end_ = read_entry(entry, record_);
         }
         valid_ = end_ != nullptr;
+        if (!valid_) [[unlikely]]
+            open_group();
+    }
+
+    // Moves to the first entry of the group at at_, or fails if there is no group.
+    [[gnu::noinline]] void open_group() {
+        if (group_ == nullptr) group_.reset(new Group);
+        group_->reader = block_.group(at_);
+        in_group_ = true;
+        read_from_group();
+    }
+    void read_from_group() {
+        valid_ = group_->reader.next(record_, group_->key.data());
         if (!valid_) [[unlikely]] // the entry was valid when its block was verified
             status_ = reader_->parts_.damaged(reader_->parts_.index.place(number_).offset,
                                               "an entry changed after its block was verified");
     }
+    [[gnu::noinline]] void next_in_group() {
+        if (group_->reader.has_next()) return read_from_group();
+        in_group_ = false;
+        at_ + 1 < block_.count() ? position_at(at_ + 1) : open_next_block(number_ + 1);
+    }
+    [[gnu::noinline]] void previous_in_group() {
+        const std::size_t wanted = group_->reader.entries_read() - 1;
+        in_group_ = false;
+        if (wanted == 0) return at_ > 0 ? position_at_last(at_ - 1) : open_previous_block();
+        for (open_group(); valid_ && group_->reader.entries_read() < wanted;) read_from_group();
+    }
+    // Moves to the first entry >= `key` in the group at the restart point `at`, or fails. Returns false instead if
+    // there is no group or all its keys are smaller; the caller must then position the cursor.
+    [[gnu::noinline]] bool seek_in_group(std::size_t at, Bytes key) {
+        if (!block_.group(at).has_next()) return false;
+        at_ = at;
+        for (open_group(); valid_ && record_.key < key; read_from_group()) {
+            if (group_->reader.has_next()) continue;
+            in_group_ = false;
+            return false;
+        }
+        return true;
+    }
+
     [[gnu::always_inline]] const char* read_entry(const char* at, Record& record) const noexcept {
         return table_file::entry::read(at, block_.entries_end(), record);
     }
 
     const TableReader* reader_;
     reads::CacheUse use_;
+    bool valid_ = false;
+    bool in_group_ = false; // whether the current entry is in a group
     Pin pin_{};
     std::vector<char> copy_{}; // a copy of the mapped block, for CacheUse::bypass
     BlockView block_{};
     std::ptrdiff_t prefetch_distance_ = 0;
     std::size_t number_ = 0;
     std::size_t blocks_walked_ = 0; // blocks crossed since the last seek
-    std::size_t at_ = 0;
-    const char* end_ = nullptr; // the end of the current entry
+    std::size_t at_ = 0;            // the current restart point
+    const char* end_ = nullptr;     // the end of the current entry, unless it is in a group
+    std::unique_ptr<Group> group_{};
     Record record_{};
-    std::size_t peeked_at_ = no_position; // the index of the entry that peek_next() decoded
+    std::size_t peeked_at_ = no_position; // the restart point that peek_next() decoded
     const char* peeked_end_ = nullptr;
     Record peeked_{};
     Result<void> status_{};
-    bool valid_ = false;
 };
 
 } // namespace kvilt::table_file

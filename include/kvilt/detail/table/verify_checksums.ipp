@@ -17,7 +17,7 @@ KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& pa
     KVILT_TRY(read(bytes - std::min<std::uint64_t>(bytes, Footer::bytes), Footer::bytes, tail));
     const auto footer = Footer::read(tail, bytes);
     if (!footer) return parts.damaged(footer.error());
-    if (footer->format_version != version)
+    if (!footer->is_supported())
         return failure(Errc::incompatible, "read SSTable",
                        path + " has a format version that this build of kvilt cannot read");
     parts.footer = *footer;

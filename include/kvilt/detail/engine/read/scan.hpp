@@ -122,6 +122,21 @@ private:
     // Holds bytes that must survive the next step of the merge. They are copied unless records are stable.
     using Held = std::conditional_t<stable_records(), Bytes, std::string>;
 
+    // Sets key_ to the record's key, so that it survives the next steps of the merge.
+    [[gnu::always_inline]] void hold_key(const Record& record) {
+        if constexpr (P::tables && stable_records()) {
+            if (!detail::has_inline_key(record)) [[unlikely]] {
+                key_ = copy_key(record.key);
+                return;
+            }
+        }
+        key_ = record.key;
+    }
+    [[gnu::noinline]] Bytes copy_key(Bytes key) {
+        key_copy_.assign(key.begin(), key.end());
+        return {key_copy_.data(), key_copy_.size()};
+    }
+
     // Compares the last eight bytes first, because adjacent keys usually share a prefix.
     [[gnu::always_inline]] static bool keys_equal(Bytes a, Bytes b) noexcept {
         if (a.size() != b.size()) return false;
@@ -253,7 +268,7 @@ private:
         const auto entered = state_->exclusive_use.enter();
         reads_.step();
         if (direction == Direction::backward) return next_backwards();
-        return skip_key(record_->key) && find_visible() && (shows(record_->cell) || skip_erased_keys());
+        return skip_key() && find_visible() && (shows(record_->cell) || skip_erased_keys());
     }
 
     // A store that is used as a queue is repeatedly scanned for its first entry. To keep that fast, a scan starts after
@@ -326,7 +341,7 @@ private:
         std::size_t erased = 0;
         do {
             if (record_ != &hidden_ || erased != 0 || !skip_erased_range()) {
-                skip_key(record_->key);
+                skip_key();
                 count_erased(erased);
             }
             if (!load()) return false;
@@ -348,9 +363,13 @@ private:
 
     [[gnu::always_inline]] bool shows(const Cell& cell) const noexcept { return state_->snapshots.shows(cell, at_); }
 
-    // Moves past all versions of `key`, and returns the result of fetch().
-    [[gnu::always_inline]] bool skip_key(Bytes key) {
-        if constexpr (!stable_records()) key = key_ = key; // advancing may free the key's bytes
+    // Moves past all versions of the current key, and returns the result of fetch().
+    [[gnu::always_inline]] bool skip_key() {
+        Bytes key = record_->key;
+        if (!stable_records() || (P::tables && !detail::has_inline_key(*record_))) { // advancing may overwrite the key
+            hold_key(*record_);
+            key = key_;
+        }
         do {
             merge_.next();
             if (!fetch()) return false;
@@ -362,7 +381,7 @@ private:
     // We only know that a version was the last after the merge has moved past it, so its key and value are saved.
     bool next_backwards() {
         for (std::size_t erased = 0; merge_.valid(); count_erased(erased)) {
-            key_ = merge_.record().key;
+            hold_key(merge_.record());
             if (Bytes(key_) < range_.from) return false;
             if (skip_rows(key_)) continue;
             bool live = false;
@@ -443,6 +462,7 @@ private:
     const Record* record_ = nullptr; // points into merge_; valid until its next step
     Record hidden_{};                // a stand-in for a record that a range tombstone hides
     Held key_{};
+    std::vector<char> key_copy_{}; // may back key_; unlike a short string, it stays in place when the scan is moved
     Held value_{};
     Held stamp_{};
     const char* reverse_source_ = nullptr; // the address of value_'s stamp; never dereferenced
