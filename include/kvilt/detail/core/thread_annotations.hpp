@@ -90,6 +90,9 @@ public:
         : std::unique_lock<Mutex>(mutex) {}
     UniqueLock(Mutex& mutex, std::defer_lock_t defer) __attribute__((locks_excluded(Role::role())))
         : std::unique_lock<Mutex>(mutex, defer) {}
+    // The analysis does not see the call that locked the mutex, so it treats this constructor as the acquisition.
+    UniqueLock(Mutex& mutex, std::adopt_lock_t adopt) __attribute__((acquire_capability(Role::role())))
+        : std::unique_lock<Mutex>(mutex, adopt) {}
     ~UniqueLock() __attribute__((release_capability())) {}
 
     void lock() __attribute__((acquire_capability())) { std::unique_lock<Mutex>::lock(); }

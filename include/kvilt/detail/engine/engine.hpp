@@ -584,7 +584,8 @@ public:
         KVILT_TRY(check_sync(options));
         for (;;) {
             {
-                detail::UniqueLock lock(state_->writer);
+                state_->writer.lock_with_backoff();
+                detail::UniqueLock lock(state_->writer, std::adopt_lock);
                 KVILT_TRY_ASSIGN(ready, prepare());
                 if (ready) {
                     // Omitting the check at compile time keeps a plain put small enough to be inlined.

@@ -12,6 +12,7 @@
 #include <kvilt/detail/engine/read/hazard_pointers.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
+#include <kvilt/detail/engine/write/backoff_mutex.hpp>
 #include <kvilt/detail/engine/write/group_commit_lock.hpp>
 #include <kvilt/detail/engine/write/version_copies.hpp>
 #include <kvilt/detail/engine/write/waiter_counting_mutex.hpp>
@@ -154,7 +155,7 @@ struct WriterRole {
 template <class P>
 struct State {
     using Threads = typename P::Threads;
-    using WriterMutex = detail::RoleMutex<typename Threads::Mutex, WriterRole>;
+    using WriterMutex = detail::RoleMutex<BackoffMutex<Threads>, WriterRole>;
     template <class T>
     using Atomic = typename Threads::template Atomic<T>;
 

@@ -69,7 +69,7 @@ public:
 private:
     using Mutex = kvilt::detail::HookDeferringMutex<typename P::Threads::Mutex>;
     using Staged = typename engine::Writer<P>::Staged;
-    using Locks = std::vector<std::unique_lock<typename P::Threads::Mutex>>;
+    using Locks = std::vector<std::unique_lock<typename engine::State<P>::WriterMutex>>;
 
     // Acquires the writer locks of these shards in ascending order, as Router::take_snapshot() does.
     Locks lock(const std::vector<Part>& parts, const std::vector<std::size_t>& read) const

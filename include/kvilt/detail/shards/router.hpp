@@ -399,7 +399,7 @@ private:
         for (auto& shard : shards_) (void)shard->state().health.enter_read_only(error);
     }
 
-    using Locks = std::vector<std::unique_lock<typename P::Threads::Mutex>>;
+    using Locks = std::vector<std::unique_lock<typename engine::State<P>::WriterMutex>>;
 
     Locks lock_all() const KVILT_RETURNS_HOLDING(engine::writer_lock) {
         Locks locks;

@@ -31,7 +31,7 @@ HistoryPosition current_position(Engine<P>& engine, LogPosition end, Sequence sn
 // Returns the last sequence of each engine, at an instant when no cross-shard batch is partly published.
 template <class Local>
 std::vector<Sequence> last_sequences(Local& backend) {
-    std::vector<std::unique_lock<typename Local::Policies::Threads::Mutex>> locks;
+    std::vector<std::unique_lock<typename State<typename Local::Policies>::WriterMutex>> locks;
     if (backend.engine_count() > 1)
         for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
             locks.emplace_back(backend.engine_at(shard).state().writer);
