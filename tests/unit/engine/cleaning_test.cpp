@@ -63,6 +63,22 @@ TEST_CASE("a small on-disk store rarely waits for the disk and less often with l
     CHECK(syncs_per_thousand_puts<test_stores::ArtLog>({.log = {.segment_bytes_min = 256_KiB}}) < 1);
 }
 
+TEST_CASE("a writer does not help to free a cleaned segment until the active segment is nearly full") {
+    MemoryWorld world; // its worker runs only in run_pending()
+    auto store =
+        test_stores::SharedHashLog::open("store", {.log = {.segment_bytes_min = 4096}}, world.environment()).value();
+    constexpr std::uint64_t keys = 6000;
+    const std::string value(4000, 'v');
+    std::size_t peak_bytes = 0;
+    for (std::uint64_t n = 0; n < 4 * keys; ++n) {
+        store.put(name(static_cast<int>(n < keys ? n : mix(n) % keys)), value).value();
+        if (n % 16 == 0) peak_bytes = std::max(peak_bytes, store.stats().disk_bytes());
+    }
+    const Stats stats = store.stats();
+    CHECK(stats.stalls < 3 * stats.cleaned_segments);
+    CHECK(peak_bytes < 2 * stats.live_bytes + 384_KiB);
+}
+
 TEST_CASE("a large value is not copied while small values in the same log are cleaned") {
     Store<memtable::Art<>> store;
     const std::string large(8_MiB, 'l');

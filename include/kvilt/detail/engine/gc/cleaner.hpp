@@ -207,7 +207,7 @@ private:
                 // An erase can proceed without cleaning, provided that there is room for its tombstone.
                 if (!cleaned && (grows || cleaned.error() != Errc::full)) return cleaned;
             }
-            sizes_.update_freeing_lags();
+            sizes_.update_freeing_lags(bytes);
         }
         if (fits(body_bytes, grows)) return {};
         if (grows && !sizes_.check_budget()) sweep_ranges(~std::size_t{0});

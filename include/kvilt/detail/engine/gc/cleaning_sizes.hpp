@@ -50,13 +50,18 @@ public:
     }
 
     // If the device is slower than the writers, cleaned segments pile up. This sets State::freeing_lags, which makes
-    // writers help to free those segments before the log grows to twice the size of the live data.
-    void update_freeing_lags() KVILT_REQUIRES(writer_lock) {
+    // writers help to free those segments before the log grows to twice the size of the live data. Appending
+    // to the active segment takes no further space. So while no cleaning is due, writers continue concurrently with the
+    // worker's syncs until that segment is nearly full. `appended` is the number of bytes since the previous call.
+    void update_freeing_lags(std::size_t appended) KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable) {
             const std::size_t live = state_.live_bytes;
             const std::size_t leaving = state_.retired_bytes.load(std::memory_order_relaxed);
-            const std::size_t bytes = used_bytes() + leaving + state_.reserved_space.bytes();
-            state_.freeing_lags.store(leaving != 0 && bytes > live + live / 8 * 7 + 3 * slack_bytes(),
+            const std::size_t used = used_bytes();
+            const std::size_t bytes = used + leaving + state_.reserved_space.bytes();
+            // Writers read the flag once per 64 KiB, so it must be set well before the end of the segment.
+            const bool grows_soon = used > limit() || state_.log->room() < 128_KiB + 2 * appended;
+            state_.freeing_lags.store(leaving != 0 && grows_soon && bytes > live + live / 8 * 7 + 3 * slack_bytes(),
                                       std::memory_order_relaxed);
         }
     }
