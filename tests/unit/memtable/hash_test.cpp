@@ -137,6 +137,38 @@ TEST_CASE("a hash memtable grows bucket by bucket and shrinks again") {
     CHECK(index.count() == 100'000);
 }
 
+TEST_CASE("a full bucket's filter passes all its keys and rejects most others") {
+    using Bucket = memtable::detail::HashBucket<threads::One, true>;
+    constexpr unsigned slot_bits = 12;
+    const kvilt::detail::ZeroedPages memory(Bucket::bytes_for(slot_bits));
+    const memtable::detail::HashBucketRef<threads::One, true> bucket(::new (memory.data()) Bucket(0), slot_bits);
+    laws::RecordArena arena;
+    const LogRecord* const record = arena.record("key");
+    const std::uint64_t keys = bucket.used_max();
+    for (std::uint64_t n = 0; n < keys; ++n) bucket.add({record, mix(n)}, bucket.directory_bits(mix(n)));
+    std::uint64_t present = 0;
+    std::uint64_t false_positives = 0;
+    for (std::uint64_t n = 0; n < keys; ++n) {
+        present += bucket.may_contain(mix(n));
+        false_positives += bucket.may_contain(mix(keys + n));
+    }
+    CHECK(present == keys);
+    CHECK(false_positives < keys / 7);
+}
+
+TEST_CASE("a hash memtable tells the newest records of keys from overwritten and erased ones") {
+    Epochs<threads::One> epochs;
+    memtable::Hash<>::Index index({}, epochs);
+    laws::RecordArena arena;
+    std::vector<LogRecord*> records;
+    for (std::size_t n = 0; n < 32; ++n) {
+        records.push_back(arena.record(std::string(n % 24, 'k')));
+        index.put(records.back());
+    }
+    index.erase(records[12]);
+    CHECK(index.heads_among(records) == 0xffff'ef00);
+}
+
 TEST_CASE("a bucket is not split if that would separate no keys") {
     Epochs<threads::One> epochs;
     memtable::detail::HashIndex<threads::One, false> index(epochs, 0); // as if an attacker knew the seed

@@ -44,6 +44,7 @@ public:
         const std::uint64_t known = hash >> 48;
         return slot_bits <= 16 ? known >> (16 - slot_bits) : known << (slot_bits - 16);
     }
+    std::uint64_t tag() const noexcept { return bits_ & tag_mask; }
     std::size_t home_slot(unsigned slot_bits) const noexcept { return home_slot(bits_, slot_bits); }
 
 private:
@@ -55,10 +56,19 @@ private:
 
 // The header of a bucket. It is followed by the slots, and then by the directory bits of each slot's hash, so that a
 // split does not have to read any keys. Only the writer uses the counts and the directory bits.
-template <ThreadsTag Threads>
+//
+// If `Filtered` is set, the bucket ends with a blocked Bloom filter of four bits per slot. It is small enough to stay
+// in the CPU cache when the slots do not, so most lookups of absent keys take no cache miss.
+//
+// 1. A key sets two bits in the word that covers its home slot. One is chosen by its tag and one by its directory bits,
+//    so a new bucket's filter is built without reading any keys.
+// 2. The bits are set before the key is published, and are never cleared. Those of erased keys cause false positives
+//    until the bucket is next rebuilt.
+template <ThreadsTag Threads, bool Filtered>
 struct alignas(64) HashBucket {
     using Slot = typename Threads::template Atomic<HashWord>;
     using DirectoryBits = std::uint16_t; // the 16 bits of the hash that follow the tag
+    using FilterWord = typename Threads::template Atomic<std::uint64_t>;
 
     std::uint32_t live = 0;
     std::uint32_t used = 0; // live and deleted slots
@@ -70,16 +80,25 @@ struct alignas(64) HashBucket {
         return reinterpret_cast<DirectoryBits*>(slots() + (std::size_t{1} << slot_bits));
     }
 
+    FilterWord* filter(unsigned slot_bits) noexcept {
+        return reinterpret_cast<FilterWord*>(directory_bits(slot_bits) + (std::size_t{1} << slot_bits));
+    }
+
+    static constexpr std::size_t filter_words(unsigned slot_bits) noexcept {
+        return Filtered ? ((std::size_t{1} << slot_bits) + 15) / 16 : 0;
+    }
     static constexpr std::size_t bytes_for(unsigned slot_bits) noexcept {
-        return round_up(sizeof(HashBucket) + ((sizeof(Slot) + sizeof(DirectoryBits)) << slot_bits), 128);
+        return round_up(sizeof(HashBucket) + ((sizeof(Slot) + sizeof(DirectoryBits)) << slot_bits) +
+                            filter_words(slot_bits) * sizeof(FilterWord),
+                        128);
     }
 };
 
 // Packs a bucket's address and size into one word, so that a lookup does not have to read the header.
-template <ThreadsTag Threads>
+template <ThreadsTag Threads, bool Filtered>
 class HashBucketRef {
 public:
-    using Bucket = HashBucket<Threads>;
+    using Bucket = HashBucket<Threads, Filtered>;
     using Slot = typename Bucket::Slot;
     using DirectoryBits = typename Bucket::DirectoryBits;
 
@@ -107,12 +126,35 @@ public:
         for (std::size_t at = HashWord::home_slot(hash, slot_bits());; at = (at + 1) & mask()) {
             const HashWord word = slots[at].load(std::memory_order_acquire);
             if (word.empty()) return {};
-            if (word.tagged(hash) && word.live() && coding::equal(word.record()->key(), key)) return {&slots[at], word};
+            if (!word.tagged(hash) || !word.live()) continue;
+            // The key's address depends on the record's header, so without this their cache misses would not overlap.
+            prefetch_line(reinterpret_cast<std::uintptr_t>(word.record()) + LogRecord::header_bytes + key.size() - 1);
+            if (coding::equal(word.record()->key(), key)) return {&slots[at], word};
         }
+    }
+
+    // Like find(), but looks for one particular record, and does not read it.
+    Place find_record(std::uint64_t hash, const LogRecord* record) const noexcept {
+        Slot* const slots = bucket()->slots();
+        for (std::size_t at = HashWord::home_slot(hash, slot_bits());; at = (at + 1) & mask()) {
+            const HashWord word = slots[at].load(std::memory_order_acquire);
+            if (word.empty()) return {};
+            if (word.record() == record) return {&slots[at], word};
+        }
+    }
+
+    // Returns false if the filter proves that the key is absent.
+    [[gnu::always_inline]] bool may_contain(std::uint64_t hash) const noexcept {
+        if constexpr (!Filtered) return true;
+        const std::uint64_t word = filter_word(hash).load(std::memory_order_relaxed);
+        return (word >> (hash >> 48 & 63) & word >> (directory_bits(hash) & 63) & 1) != 0;
     }
 
     void prefetch(std::uint64_t hash) const noexcept {
         prefetch_line(bucket()->slots() + HashWord::home_slot(hash, slot_bits()));
+    }
+    void prefetch_filter(std::uint64_t hash) const noexcept {
+        if constexpr (Filtered) prefetch_line(&filter_word(hash));
     }
     // Returns the first record that find() would compare against the key.
     const LogRecord* first_tagged(std::uint64_t hash) const noexcept {
@@ -137,6 +179,12 @@ public:
         if (before.empty()) ++head.used;
         ++head.live;
         head.directory_bits(slot_bits())[at] = directory_bits;
+        if constexpr (Filtered) {
+            auto& filter = filter_word(word.tag());
+            const std::uint64_t bits = std::uint64_t{1} << (word.tag() >> 48 & 63) | std::uint64_t{1}
+                                                                                         << (directory_bits & 63);
+            filter.store(filter.load(std::memory_order_relaxed) | bits, std::memory_order_relaxed);
+        }
         slots[at].store(word, std::memory_order_release);
     }
 
@@ -174,6 +222,10 @@ public:
     }
 
 private:
+    [[gnu::always_inline]] typename Bucket::FilterWord& filter_word(std::uint64_t hash) const noexcept {
+        return bucket()->filter(slot_bits())[HashWord::home_slot(hash, slot_bits()) / 16];
+    }
+
     std::uintptr_t bits_ = 0;
 };
 

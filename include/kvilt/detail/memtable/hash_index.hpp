@@ -10,8 +10,10 @@
 #include <kvilt/detail/memtable/hash_seed.hpp>
 #include <kvilt/memtable/concept.hpp>
 
+#include <array>
 #include <cassert>
 #include <limits>
+#include <span>
 
 namespace kvilt::memtable::detail {
 
@@ -20,8 +22,9 @@ namespace kvilt::memtable::detail {
 // and an overwrite raise the key's use count, which saturates at 3.
 template <ThreadsTag Threads, bool CountsUses>
 class HashIndex {
-    using Bucket = HashBucket<Threads>;
-    using BucketRef = HashBucketRef<Threads>;
+    static constexpr bool filtered = !CountsUses; // a cache spends that memory on entries
+    using Bucket = HashBucket<Threads, filtered>;
+    using BucketRef = HashBucketRef<Threads, filtered>;
     using Slot = typename BucketRef::Slot;
     using DirectoryBits = typename BucketRef::DirectoryBits;
 
@@ -32,6 +35,7 @@ public:
         SteppedLookup(const HashIndex& index, Bytes key) noexcept
             : key_(key), hash_(index.hash_of(key)), bucket_(index.bucket_of(hash_)), waits_(true) {
             bucket_.prefetch(hash_);
+            bucket_.prefetch_filter(hash_);
         }
 
         bool step() noexcept {
@@ -66,7 +70,9 @@ public:
         const Bytes key = record->key();
         const std::uint64_t hash = hash_of(key);
         BucketRef bucket = bucket_of(hash);
-        if (const auto place = bucket.find(hash, key); place.slot != nullptr) {
+        bucket.prefetch(hash);
+        const auto place = bucket.may_contain(hash) ? bucket.find(hash, key) : typename BucketRef::Place{};
+        if (place.slot != nullptr) {
             LogRecord* const previous = place.word.record();
             record->set_older(previous);
             HashWord word = place.word.with(record);
@@ -83,7 +89,23 @@ public:
 
     LogRecord* find(Bytes key) const {
         const std::uint64_t hash = hash_of(key);
-        return find_in(bucket_of(hash), hash, key);
+        const BucketRef bucket = bucket_of(hash);
+        return bucket.may_contain(hash) ? find_in(bucket, hash, key) : nullptr;
+    }
+
+    // Returns a mask with bit n set if records[n] is the newest record of its key. It accepts up to 32 records,
+    // overlaps their cache misses and reads no other record. Writer only.
+    std::uint32_t heads_among(std::span<LogRecord* const> records) const noexcept {
+        std::array<std::uint64_t, 32> hashes;
+        assert(records.size() <= hashes.size());
+        for (std::size_t n = 0; n < records.size(); ++n) {
+            hashes[n] = hash_of(records[n]->key());
+            bucket_of(hashes[n]).prefetch(hashes[n]);
+        }
+        std::uint32_t heads = 0;
+        for (std::size_t n = 0; n < records.size(); ++n)
+            if (bucket_of(hashes[n]).find_record(hashes[n], records[n]).slot != nullptr) heads |= std::uint32_t{1} << n;
+        return heads;
     }
 
     void replace(LogRecord* head, LogRecord* with) {
@@ -106,7 +128,7 @@ public:
         if (pool_.mostly_free()) pool_.compact([this] { move_buckets(); });
     }
 
-    // Like find(), but does not count as a use.
+    // Like find(), but does not count as a use, and skips the filter.
     LogRecord* peek(Bytes key) const {
         const auto hash = hash_of(key);
         const auto place = bucket_of(hash).find(hash, key);
@@ -139,7 +161,11 @@ public:
     std::size_t bytes_used() const noexcept { return pool_.bytes() + directory_bytes_.load(std::memory_order_relaxed); }
 
 protected:
-    std::uint64_t hash_of(Bytes key) const noexcept { return checksum64(key, seed_); }
+    // Both branches compute the same function. In the first, the compiler knows the range of lengths, so it inlines
+    // only the few instructions that XXH3 needs for them.
+    [[gnu::always_inline]] std::uint64_t hash_of(Bytes key) const noexcept {
+        return key.size() > 8 && key.size() <= 16 ? hash_of_short(key) : checksum64(key, seed_);
+    }
 
     // The most that bytes_used() grows when a bucket of the usual size splits and `other_bytes` are added. Writer only.
     std::size_t growth_bytes_max(std::size_t other_bytes) const noexcept {
@@ -181,6 +207,11 @@ private:
         return std::max(budget / 128, 3 * Bucket::bytes_for(slot_bits_split_for(budget)));
     }
 
+    [[gnu::flatten]] std::uint64_t hash_of_short(Bytes key) const noexcept {
+        if (key.size() <= 8 || key.size() > 16) __builtin_unreachable();
+        return checksum64(key, seed_);
+    }
+
     static LogRecord* find_in(BucketRef bucket, std::uint64_t hash, Bytes key) noexcept {
         const auto place = bucket.find(hash, key);
         if constexpr (CountsUses) {
@@ -196,8 +227,7 @@ private:
 
     typename BucketRef::Place place_of(LogRecord* head) const noexcept {
         const std::uint64_t hash = hash_of(head->key());
-        const auto place = bucket_of(hash).find(hash, head->key());
-        return place.word.record() == head ? place : typename BucketRef::Place{};
+        return bucket_of(hash).find_record(hash, head);
     }
 
     // A race with the writer can lose a use, but never a record.
@@ -211,6 +241,8 @@ private:
     BucketRef make_bucket(unsigned depth, unsigned slot_bits) {
         auto* const bucket = ::new (pool_.allocate(slot_bits - slot_bits_min)) Bucket(depth);
         for (std::size_t at = 0; at < std::size_t{1} << slot_bits; ++at) ::new (bucket->slots() + at) Slot(HashWord{});
+        for (std::size_t at = 0; at < Bucket::filter_words(slot_bits); ++at)
+            ::new (bucket->filter(slot_bits) + at) typename Bucket::FilterWord(0);
         return {bucket, slot_bits};
     }
     void retire(BucketRef bucket) noexcept { pool_.retire(bucket.bucket(), bucket.slot_bits() - slot_bits_min); }

@@ -231,6 +231,7 @@ private:
 
     static constexpr std::size_t slice_records = 64;
     static constexpr std::size_t check_bytes = 4096;
+    static constexpr std::size_t read_ahead_bytes = 4096; // hardware prefetchers stop at the end of a page
 
     // Returns true if a frame may be appended to the active segment. A frame that is large relative to the store needs
     // a segment of its own, so that the cleaner can avoid copying it (see stays_in_place()). On a full device, the
@@ -363,31 +364,51 @@ private:
         std::size_t move_count = 0;
         std::size_t move_bytes = 0;
         std::size_t seen = 0;
-        std::size_t fetched = 0;
-        while (seen < bytes && move_count < slice_records && (!P::durable || cursor.offset < verified_end)) {
-            if (fetched == 0) fetched = prefetch_next(cursor);
-            --fetched;
-            LogRecord* record = state_.log->next(cursor);
-            if (record == nullptr) break;
-            seen += record->bytes();
-            if (!check_live(record)) continue;
-            moves[move_count++] = record;
-            move_bytes += record->bytes();
+        for (bool more = true; more && move_count < slice_records;) {
+            std::array<LogRecord*, interleaved_lookups_max> group;
+            std::size_t count = 0;
+            while (count < std::min(group.size(), slice_records - move_count)) {
+                more = seen < bytes && (!P::durable || cursor.offset < verified_end) &&
+                       (group[count] = state_.log->next(cursor)) != nullptr;
+                if (!more) break;
+                prefetch_lines(reinterpret_cast<std::uintptr_t>(group[count]) + read_ahead_bytes, 3);
+                seen += group[count++]->bytes();
+            }
+            const std::uint32_t live = check_all_live({group.data(), count});
+            for (std::size_t n = 0; n < count; ++n) {
+                if ((live >> n & 1) == 0) continue;
+                moves[move_count++] = group[n];
+                move_bytes += group[n]->bytes();
+            }
         }
         KVILT_TRY(copy_live({moves.data(), move_count}, move_bytes));
         cursor_ = cursor;
         return seen;
     }
 
-    // Prefetches the index entries that check_live() will need next. Returns the number of records covered (at least
-    // 1).
-    std::size_t prefetch_next(LogCursor ahead) const KVILT_REQUIRES(writer_lock) {
-        std::array<Bytes, interleaved_lookups_max> keys;
-        std::size_t count = 0;
-        for (const LogRecord* record; count < keys.size() && (record = state_.log->next(ahead)) != nullptr;)
-            keys[count++] = record->key();
-        prefetch(state_.active->index, std::span<const Bytes>(keys.data(), count));
-        return std::max<std::size_t>(count, 1);
+    // Returns a mask with bit n set if check_live() is true for records[n]. Most records are garbage. A hash index can
+    // tell that from their addresses, whereas a lookup by key takes a cache miss on the key's newest version.
+    std::uint32_t check_all_live(std::span<LogRecord* const> records) KVILT_REQUIRES(writer_lock) {
+        const auto& index = state_.active->index;
+        std::uint32_t live = 0;
+        if constexpr (requires { index.heads_among(records); }) {
+            if (!chains_.any_left_in_log()) {
+                // Checking one record never changes whether another is the newest version of its key.
+                const std::uint32_t heads = index.heads_among(records);
+                for (std::size_t n = 0; n < records.size(); ++n)
+                    if ((heads >> n & 1) != 0 ? check_newest(records[n])
+                                              : sweeper_.takes(*records[n]) && check_live(records[n]))
+                        live |= std::uint32_t{1} << n;
+                return live;
+            }
+        } else {
+            std::array<Bytes, interleaved_lookups_max> keys;
+            for (std::size_t n = 0; n < records.size(); ++n) keys[n] = records[n]->key();
+            prefetch(index, std::span<const Bytes>(keys.data(), records.size()));
+        }
+        for (std::size_t n = 0; n < records.size(); ++n)
+            if (check_live(records[n])) live |= std::uint32_t{1} << n;
+        return live;
     }
 
     // Returns true if `record` is the newest version of a live key, and so must be copied. If it is an older version
@@ -414,7 +435,14 @@ private:
         return true;
     }
 
-    LogRecord* peek(Bytes key) const KVILT_REQUIRES(writer_lock) { return state_.active->index.find(key); }
+    // Looks up a key that is probably present, for which consulting a hash index's filter would be wasted.
+    LogRecord* peek(Bytes key) const KVILT_REQUIRES(writer_lock) {
+        const auto& index = state_.active->index;
+        if constexpr (requires { index.peek(key); })
+            return index.peek(key);
+        else
+            return index.find(key);
+    }
 
     Result<void> copy_live(std::span<LogRecord* const> moves, std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if (moves.empty()) return {};

@@ -85,6 +85,9 @@ public:
         --left_in_log_;
     }
 
+    // Returns true if detach() may have work to do.
+    bool any_left_in_log() const noexcept KVILT_REQUIRES(writer_lock) { return left_in_log_ != 0; }
+
 private:
     // Replaces the version after `newer` with a heap copy if a snapshot needs it, and unlinks it otherwise.
     void take_out_of_log(LogRecord& newer) KVILT_REQUIRES(writer_lock) {
