@@ -110,7 +110,8 @@ KVILT_DECL Result<void> Manifest::sync_kept() const noexcept {
             auto file = files_->open(name, OpenMode::write);
             if (!file && unsynced_->load() == 0) return {}; // a concurrent rewrite() may have deleted it (invariant 8)
             if (!file) return std::unexpected(std::move(file).error());
-            KVILT_TRY((*file)->sync());
+            // A concurrent rewrite() may replace the file after it is opened, and has then synced the replacement.
+            if (auto synced = (*file)->sync(); !synced && synced.error() != Errc::not_found) return synced;
         }
         KVILT_TRY(files_->sync_directory(directory_));
     }
