@@ -8,7 +8,7 @@ namespace kvilt {
 
 /// The reason for a stall, in which an operation has to wait.
 enum class StallCause : std::uint8_t {
-    /// Too many memtables were waiting to be flushed.
+    /// Too many memtables were waiting to be flushed, or writes were throttled because that was about to happen.
     memtables_full,
     /// Writes were throttled so that compaction could catch up.
     compaction_behind,

@@ -64,7 +64,7 @@ inline constexpr std::uint32_t levels_max = 64;
 inline constexpr std::size_t small_files_min = 4; // the minimum number of adjacent small files worth merging
 
 // The run and size limits of the levels.
-struct Shape {
+struct LevelLimits {
     std::uint32_t ratio = 8;
     std::uint32_t runs_upper = 3;
     std::uint32_t runs_last = 1;
@@ -102,7 +102,8 @@ struct CompactionPlan {
 // Chooses compactions without modifying anything. `files` must be sorted by run_order().
 class CompactionPicker {
 public:
-    KVILT_DECL CompactionPicker(const Shape& shape, std::span<const TableFile> files, std::span<const RunBounds> runs);
+    KVILT_DECL CompactionPicker(const LevelLimits& limits, std::span<const TableFile> files,
+                                std::span<const RunBounds> runs);
 
     // Plans to merge the level that is furthest over its limit into the next level, if any level is over its limit.
     KVILT_DECL std::optional<CompactionPlan> pick() const;
@@ -116,8 +117,18 @@ public:
     // nothing while the store has only a few files.
     KVILT_DECL std::optional<CompactionPlan> pick_small_files(std::uint64_t small_bytes) const;
 
-    // Plans to merge all files into one run, at the first level that is large enough to hold it.
+    // Plans to merge all files into one run, at the first level that is large enough to hold it. If that is
+    // the level of the oldest run, the output joins that run.
     KVILT_DECL std::optional<CompactionPlan> pick_everything() const;
+
+    // Plans to merge all files into the oldest run, which lets the job free that run's files piece by piece. Files that
+    // overlap no other file are moved. Requires at least one run.
+    KVILT_DECL CompactionPlan pick_into_oldest_run() const;
+
+    // Returns the ratio of `garbage_bytes`, the size of the overwritten records, to the amount that the space
+    // amplification goal allows. A score above 1 calls for pick_into_oldest_run(). The goal is tighter if the store is
+    // `idle`. It applies only to lazy leveling, whose upper levels have no size limits, and the score is 0 otherwise.
+    KVILT_DECL double space_score(std::uint64_t garbage_bytes, bool idle) const noexcept;
 
     // Plans a read-triggered compaction, given that `reads` lookups have each searched every run.
     //
@@ -171,7 +182,7 @@ private:
     KVILT_DECL static void add_all(CompactionPlan& plan, const RunBounds& run);
     KVILT_DECL std::uint64_t bytes_of(const RunBounds& run) const noexcept;
 
-    Shape shape_;
+    LevelLimits limits_;
     std::span<const TableFile> files_;
     std::span<const RunBounds> runs_;
     std::array<Level, levels_max> levels_{};

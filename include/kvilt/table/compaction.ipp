@@ -5,12 +5,12 @@
 
 namespace kvilt::table {
 
-KVILT_DECL std::uint32_t Shape::runs_max(std::uint32_t level, std::uint32_t last) const noexcept {
+KVILT_DECL std::uint32_t LevelLimits::runs_max(std::uint32_t level, std::uint32_t last) const noexcept {
     if (level == 0) return std::max(runs_upper, level0_runs_min);
     return level < last ? runs_upper : runs_last;
 }
 
-KVILT_DECL std::uint64_t Shape::bytes_max(std::uint32_t level) const noexcept {
+KVILT_DECL std::uint64_t LevelLimits::bytes_max(std::uint32_t level) const noexcept {
     std::uint64_t bytes = level_bytes_base;
     for (std::uint32_t at = 1; at < level; ++at)
         if (__builtin_mul_overflow(bytes, std::uint64_t{ratio}, &bytes)) return ~std::uint64_t{0};
@@ -23,9 +23,9 @@ KVILT_DECL bool run_order(const TableFile& a, const TableFile& b) noexcept {
     return a.key_first < b.key_first;
 }
 
-KVILT_DECL CompactionPicker::CompactionPicker(const Shape& shape, std::span<const TableFile> files,
+KVILT_DECL CompactionPicker::CompactionPicker(const LevelLimits& limits, std::span<const TableFile> files,
                                               std::span<const RunBounds> runs)
-    : shape_(shape), files_(files), runs_(runs) {
+    : limits_(limits), files_(files), runs_(runs) {
     for (const RunBounds& run : runs) {
         level_count_ = std::max(level_count_, run.level + 1);
         Level& level = levels_[run.level];
@@ -64,8 +64,8 @@ KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_small_files(std:
     if (files_.size() <= few_files) return std::nullopt;
     for (const RunBounds& run : runs_)
         for (std::size_t file = run.begin; file < run.end; ++file)
-            if (auto row = small_files_from(file, run.end, small_bytes); !row.empty())
-                return CompactionPlan{.inputs = std::move(row), .level = run.level, .run = run.run};
+            if (auto adjacent = small_files_from(file, run.end, small_bytes); !adjacent.empty())
+                return CompactionPlan{.inputs = std::move(adjacent), .level = run.level, .run = run.run};
     return std::nullopt;
 }
 
@@ -74,85 +74,111 @@ KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_everything() con
     CompactionPlan plan{.level = std::max(last(), 1U), .rewrite = true};
     std::uint64_t bytes = 0;
     for (const Level& level : levels_) bytes += level.bytes;
-    while (shape_.runs_last == 1 && bytes > shape_.bytes_max(plan.level) && plan.level + 1 < levels_max) ++plan.level;
+    while (limits_.runs_last == 1 && bytes > limits_.bytes_max(plan.level) && plan.level + 1 < levels_max) ++plan.level;
+    if (plan.level == last() && levels_[last()].runs == 1) plan.run = runs_.back().run;
     for (const RunBounds& run : runs_) add_all(plan, run);
     return plan;
+}
+
+KVILT_DECL CompactionPlan CompactionPicker::pick_into_oldest_run() const {
+    CompactionPlan plan = *pick_everything();
+    plan.rewrite = false;
+    if (last() != 0 && levels_[last()].runs == 1) { // otherwise the output needs a level of its own
+        plan.level = last();
+        plan.run = runs_.back().run;
+    }
+    return plan;
+}
+
+KVILT_DECL double CompactionPicker::space_score(std::uint64_t garbage_bytes, bool idle) const noexcept {
+    constexpr std::uint64_t large_entry_bytes = 16_KiB;
+    if (limits_.runs_upper == 1 || limits_.runs_last != 1 || runs_.size() < 2) return 0;
+    std::uint64_t bytes = 0;
+    std::uint64_t entries = 0;
+    for (std::uint32_t level = 0; level < level_count_; ++level) {
+        bytes += levels_[level].bytes;
+        entries += levels_[level].entries;
+    }
+    if (bytes <= limits_.level_bytes_base) return 0; // the run limits keep a small store small enough
+    garbage_bytes = std::min(garbage_bytes, bytes - bytes_of(runs_.back())); // the oldest run overwrites nothing
+    const std::uint64_t live_bytes = bytes - garbage_bytes;
+    // With large values, the write rate is inversely proportional to write amplification, so merges must be rarer.
+    const std::uint64_t share = bytes / large_entry_bytes >= entries ? live_bytes : live_bytes / 4;
+    const std::uint64_t allowed =
+        idle ? std::max(live_bytes / 16, limits_.level_bytes_base / 8) : std::max(share, limits_.level_bytes_base / 2);
+    return static_cast<double>(garbage_bytes) / static_cast<double>(std::max<std::uint64_t>(allowed, 1));
 }
 
 KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_for_reads(std::uint64_t reads) const {
     std::uint64_t runs = 0;
     std::uint64_t entries = 0;
-    std::optional<std::uint32_t> paid;
+    std::optional<std::uint32_t> worthwhile;
     for (std::uint32_t level = 0; level < level_count_; ++level) {
         runs += levels_[level].runs;
         entries += levels_[level].entries;
-        if (levels_[level].runs != 0 && runs > 1 && reads >= entries / (runs - 1)) paid = level;
+        if (levels_[level].runs != 0 && runs > 1 && reads >= entries / (runs - 1)) worthwhile = level;
     }
-    if (!paid) return std::nullopt;
-    if (*paid == last()) {
-        auto plan = pick_everything();
-        plan->rewrite = false;
-        return plan;
-    }
-    CompactionPlan plan{.level = *paid};
+    if (!worthwhile) return std::nullopt;
+    if (*worthwhile == last()) return pick_into_oldest_run();
+    CompactionPlan plan{.level = *worthwhile};
     for (const RunBounds& run : runs_)
-        if (run.level <= *paid) add_all(plan, run);
+        if (run.level <= *worthwhile) add_all(plan, run);
     return plan;
 }
 
 KVILT_DECL std::uint64_t CompactionPicker::debt_bytes() const noexcept {
     std::uint64_t debt = 0;
     for (std::uint32_t level = 0; level < level_count_; ++level) {
-        const Level& here = levels_[level];
-        const std::uint64_t runs_max = shape_.runs_max(level, last());
-        for (std::uint64_t excess = 0; runs_max + excess < here.runs; ++excess)
-            debt += bytes_of(runs_[here.newest + excess]);
-        if (here.runs == 1 && level != 0 && level < last() && runs_max == 1)
-            debt += here.bytes - std::min(here.bytes, shape_.bytes_max(level));
+        const Level& current = levels_[level];
+        const std::uint64_t runs_max = limits_.runs_max(level, last());
+        for (std::uint64_t excess = 0; runs_max + excess < current.runs; ++excess)
+            debt += bytes_of(runs_[current.newest + excess]);
+        if (current.runs == 1 && level != 0 && level < last() && runs_max == 1)
+            debt += current.bytes - std::min(current.bytes, limits_.bytes_max(level));
     }
     return debt;
 }
 
 KVILT_DECL std::vector<std::size_t> CompactionPicker::small_files_from(std::size_t begin, std::size_t end,
                                                                        std::uint64_t small_bytes) const {
-    constexpr std::size_t row_max = 32; // limits the number of input files that are open at once
-    std::vector<std::size_t> row;
+    constexpr std::size_t files_max = 32; // limits the number of input files that are open at once
+    std::vector<std::size_t> adjacent;
     std::size_t length = 0;
     std::uint64_t sum = 0;
     std::uint64_t largest = 0;
-    for (std::size_t at = begin; at < end && row.size() < row_max && sum < 4 * small_bytes; ++at) {
+    for (std::size_t at = begin; at < end && adjacent.size() < files_max && sum < 4 * small_bytes; ++at) {
         if (files_[at].bytes >= small_bytes) break;
-        row.push_back(at);
+        adjacent.push_back(at);
         sum += files_[at].bytes;
         largest = std::max(largest, files_[at].bytes);
-        if (row.size() >= small_files_min && (sum <= 1_MiB || 2 * largest <= sum)) length = row.size();
+        if (adjacent.size() >= small_files_min && (sum <= 1_MiB || 2 * largest <= sum)) length = adjacent.size();
     }
-    row.resize(length);
-    return row;
+    adjacent.resize(length);
+    return adjacent;
 }
 
 KVILT_DECL double CompactionPicker::score_of(std::uint32_t level) const noexcept {
-    const Level& here = levels_[level];
-    if (here.runs == 0) return 0;
-    const std::uint32_t runs_max = shape_.runs_max(level, last());
-    double load = static_cast<double>(here.runs) / runs_max;
-    if (level != 0 && runs_max == 1 && here.runs == 1)
-        load = static_cast<double>(here.bytes) / static_cast<double>(shape_.bytes_max(level));
-    if (level < last() && here.entries != 0)
-        load += static_cast<double>(here.tombstones) / static_cast<double>(here.entries);
-    return load;
+    const Level& current = levels_[level];
+    if (current.runs == 0) return 0;
+    const std::uint32_t runs_max = limits_.runs_max(level, last());
+    double score = static_cast<double>(current.runs) / runs_max;
+    if (level != 0 && runs_max == 1 && current.runs == 1)
+        score = static_cast<double>(current.bytes) / static_cast<double>(limits_.bytes_max(level));
+    if (level < last() && current.entries != 0)
+        score += static_cast<double>(current.tombstones) / static_cast<double>(current.entries);
+    return score;
 }
 
 KVILT_DECL CompactionPlan CompactionPicker::compaction_of(std::uint32_t level) const {
-    const Level& here = levels_[level];
+    const Level& current = levels_[level];
     CompactionPlan plan{.level = level + 1};
-    const bool single = here.runs == 1 && shape_.runs_max(level, last()) == 1;
+    const bool single = current.runs == 1 && limits_.runs_max(level, last()) == 1;
     if (single && level < last()) {
         plan.inputs.push_back(least_overlapping(level));
     } else {
         // This branch also handles a last level that has outgrown its size limit. Nothing lies below that level, so its
         // files are moved rather than rewritten.
-        for (std::size_t run = here.newest; run < here.newest + here.runs; ++run) add_all(plan, runs_[run]);
+        for (std::size_t run = current.newest; run < current.newest + current.runs; ++run) add_all(plan, runs_[run]);
     }
     add_target(plan);
     return plan;
@@ -163,7 +189,7 @@ KVILT_DECL void CompactionPicker::add_target(CompactionPlan& plan) const {
     const Level& target = levels_[plan.level];
     const RunBounds& newest = runs_[target.newest];
     const std::vector<std::size_t> overlapping = overlapping_files(plan, newest);
-    if (shape_.runs_max(plan.level, std::max(last(), plan.level)) > 1) {
+    if (limits_.runs_max(plan.level, std::max(last(), plan.level)) > 1) {
         if (overlapping.empty()) plan.run = newest.run;
     } else if (target.runs == 1) {
         plan.run = newest.run;
@@ -192,16 +218,16 @@ KVILT_DECL std::size_t CompactionPicker::least_overlapping(std::uint32_t level) 
     double best_cost = -1;
     for (std::size_t file = run.begin; file < run.end; ++file) {
         const TableFile& candidate = files_[file];
-        double below = 0;
-        for (const RunBounds& under : runs_) {
-            if (under.level != level + 1) continue;
-            std::size_t at = find_file(under, candidate.key_first);
-            for (; at < under.end && files_[at].key_first <= candidate.key_last; ++at)
-                below += static_cast<double>(files_[at].bytes);
+        double overlap_bytes = 0;
+        for (const RunBounds& next_run : runs_) {
+            if (next_run.level != level + 1) continue;
+            std::size_t at = find_file(next_run, candidate.key_first);
+            for (; at < next_run.end && files_[at].key_first <= candidate.key_last; ++at)
+                overlap_bytes += static_cast<double>(files_[at].bytes);
         }
         const auto entries = static_cast<double>(std::max<std::uint64_t>(candidate.entries, 1));
         const double density = static_cast<double>(candidate.tombstones) / entries;
-        const double cost = below / (static_cast<double>(candidate.bytes + 1) * (1 + density));
+        const double cost = overlap_bytes / (static_cast<double>(candidate.bytes + 1) * (1 + density));
         if (best_cost < 0 || cost < best_cost) {
             best_cost = cost;
             best = file;

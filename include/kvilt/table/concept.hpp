@@ -134,6 +134,10 @@ struct TableStats {
 /// unfinished job deletes its output. A job may drop a tombstone only if its inputs include every older run that might
 /// contain the key. In the following calls, `snapshots` is an ascending `std::vector<Sequence>`.
 ///
+/// After each unfinished step of a compaction, the engine calls `Result<TableEdit> take_finished()`. It returns a part
+/// of the result that is synced and can be applied early to free space, or an empty edit; `edit()` then omits that
+/// part. The `std::uint64_t bytes_written()` of a finished compaction covers all parts.
+///
 /// - `Result<TableEdit> flush(Source& source, snapshots)` writes a new run at level 0 and syncs the files and the
 ///   directory. The source has `valid()`, `next()` and `record()`, and yields its records in the same order as a
 ///   cursor. The flush keeps the newest record of each key, and the newest record visible to each snapshot.
@@ -144,10 +148,15 @@ struct TableStats {
 /// - `plan_for_reads(const Version&, snapshots, std::uint64_t reads)` returns a job that merges runs to speed up reads,
 ///   or null if that is not yet worthwhile. `reads` is the number of lookups that have searched several runs since the
 ///   last flush or compaction.
+/// - `plan_for_space(const Version&, snapshots)` returns a job that merges all runs to drop overwritten records, or
+/// null
+///   if there is only one run. The engine calls it when `double space_score(bool idle)` exceeds 1. That score is the
+///   size of the overwritten records in the current version, divided by the size that the policy tolerates while the
+///   store is being written or is `idle`. Writers are throttled as the score rises above 1.
 /// - `std::unique_ptr<Job> plan_small_files(const Version&, snapshots)` returns a job that merges the small adjacent
 ///   files left by short-lived processes. The engine calls it on open until it returns null.
 ///
-/// The four planning functions take one more argument, which may be null: the `RangeTombstones` that are visible to
+/// The five planning functions take one more argument, which may be null: the `RangeTombstones` that are visible to
 /// every current and future reader. Their jobs omit the records that these tombstones cover.
 ///
 /// **Other maintenance**

@@ -16,7 +16,8 @@ struct Options {
 
     /// The size limit of level 1 in bytes. Each deeper level may be `Ratio` times larger (see compaction::Fluid). The
     /// limit applies only to levels that are restricted to a single run, and must be at least `file_bytes_max`.
-    /// Raising it gives the tree fewer levels, but makes each merge into level 1 larger.
+    /// Raising it gives the tree fewer levels, but makes each merge into level 1 larger. With compaction::Lazy,
+    /// the space amplification goal applies only to stores that are larger than this.
     std::size_t level_bytes_base = 512_MiB;
 
     /// The block size of new SSTables in bytes: a power of two from 512 bytes to 256 KiB, or 0 to use 4 KiB without

@@ -16,9 +16,9 @@ namespace {
 using namespace kvilt;
 using table::CompactionPicker;
 using table::CompactionPlan;
+using table::LevelLimits;
 using table::Retention;
 using table::RunBounds;
-using table::Shape;
 
 // Files and runs, as the tables' current version has them.
 struct Layout {
@@ -36,7 +36,7 @@ struct Layout {
                          .key_first = std::move(first),
                          .key_last = std::move(last)});
     }
-    CompactionPicker picker(const Shape& shape) {
+    CompactionPicker picker(const LevelLimits& limits) {
         std::sort(files.begin(), files.end(), table::run_order);
         runs.clear();
         for (std::size_t at = 0; at < files.size(); ++at) {
@@ -44,7 +44,7 @@ struct Layout {
                 runs.push_back({files[at].level, files[at].run, at, at});
             ++runs.back().end;
         }
-        return CompactionPicker(shape, files, runs);
+        return CompactionPicker(limits, files, runs);
     }
     // The numbers of the plan's files, with one vector for each run.
     std::vector<std::vector<std::uint64_t>> numbers(const CompactionPlan& plan) const {
@@ -59,9 +59,9 @@ struct Layout {
     }
 };
 
-constexpr Shape lazy{.ratio = 8, .runs_upper = 3, .runs_last = 1, .level_bytes_base = 1000};
-constexpr Shape leveled{.ratio = 10, .runs_upper = 1, .runs_last = 1, .level_bytes_base = 1000};
-constexpr Shape tiered{.ratio = 8, .runs_upper = 7, .runs_last = 7, .level_bytes_base = 1000};
+constexpr LevelLimits lazy{.ratio = 8, .runs_upper = 3, .runs_last = 1, .level_bytes_base = 1000};
+constexpr LevelLimits leveled{.ratio = 10, .runs_upper = 1, .runs_last = 1, .level_bytes_base = 1000};
+constexpr LevelLimits tiered{.ratio = 8, .runs_upper = 7, .runs_last = 7, .level_bytes_base = 1000};
 
 struct KeptVersion {
     Sequence sequence;
@@ -99,15 +99,15 @@ std::optional<Sequence> visible(const std::vector<KeptVersion>& versions, Sequen
 } // namespace
 
 TEST_CASE("levels within their limits need no compaction and have no debt") {
-    for (const Shape& shape : {lazy, leveled, tiered}) {
+    for (const LevelLimits& limits : {lazy, leveled, tiered}) {
         Layout layout;
-        CHECK(!layout.picker(shape).pick());
-        CHECK(!layout.picker(shape).pick_everything());
+        CHECK(!layout.picker(limits).pick());
+        CHECK(!layout.picker(limits).pick_everything());
         for (std::uint64_t run = 1; run <= 3; ++run) layout.add(0, run, "a", "z");
         layout.add(1, 9, "a", "m", 400);
         layout.add(1, 9, "n", "z", 400);
-        CHECK(!layout.picker(shape).pick());
-        CHECK(layout.picker(shape).debt_bytes() == 0);
+        CHECK(!layout.picker(limits).pick());
+        CHECK(layout.picker(limits).debt_bytes() == 0);
     }
 }
 
@@ -157,6 +157,34 @@ TEST_CASE("reads trigger a merge once the extra lookups equal the entries to rew
         CHECK(!one.picker(lazy).pick_for_reads(~std::uint64_t{0}));
         CHECK(!Layout{}.picker(lazy).pick_for_reads(~std::uint64_t{0}));
     }
+}
+
+TEST_CASE("lazy leveling merges into the oldest run when overwritten bytes exceed a quarter of the live bytes") {
+    Layout layout;
+    layout.add(0, 11, "a", "z", 500);
+    layout.add(1, 10, "a", "z", 1000);
+    layout.add(2, 9, "a", "z", 3500);
+    CHECK(layout.picker(lazy).space_score(1000, false) == 1);
+    CHECK(layout.picker(lazy).space_score(1001, false) > 1);
+    CHECK(layout.picker(lazy).space_score(294, true) <= 1);
+    CHECK(layout.picker(lazy).space_score(295, true) > 1);
+    CHECK(layout.picker(leveled).space_score(1500, false) == 0);
+    CHECK(layout.picker(tiered).space_score(1500, false) == 0);
+    const CompactionPlan plan = layout.picker(lazy).pick_into_oldest_run();
+    CHECK(plan.level == 2);
+    CHECK(plan.run == 9);
+    CHECK(plan.inputs.size() == 3);
+
+    layout = {}; // a small store is left to the run limits
+    layout.add(0, 11, "a", "z", 499);
+    layout.add(1, 10, "a", "z", 499);
+    CHECK(layout.picker(lazy).space_score(1000, true) == 0);
+
+    layout = {}; // large values may take as much space again while the store is being written
+    layout.add(0, 11, "a", "z", 2_MiB);
+    layout.add(1, 10, "a", "z", 2_MiB);
+    CHECK(layout.picker(lazy).space_score(2_MiB, false) == 1);
+    CHECK(layout.picker(lazy).space_score(2_MiB, true) == 16);
 }
 
 TEST_CASE("an oversized last level moves down whole and its old level can then hold several runs") {

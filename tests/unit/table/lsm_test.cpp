@@ -11,6 +11,7 @@
 #include <random>
 #include <thread>
 #include <type_traits>
+#include <utility>
 
 namespace {
 
@@ -44,9 +45,10 @@ template <class Lsm, ThreadsTag Threads = threads::One>
 struct TablesFixture {
     using Tables = typename Lsm::template Tables<Threads>;
 
+    table::Options options = small;
     MemoryWorld world{};
     TableContext context = context_in(world);
-    std::unique_ptr<Tables> tables = Tables::open(context, small, {}).value();
+    std::unique_ptr<Tables> tables = Tables::open(context, options, {}).value();
     std::vector<Sequence> snapshots{};
     Sequence sequence = 0;
     std::uint64_t bytes_written = 0;
@@ -87,6 +89,49 @@ struct TablesFixture {
     std::size_t files_on_disk() { return world.files().list("/live").value().size(); }
     TableStats stats() const { return tables->stats(*tables->current()); }
 };
+
+// The tree that the default options build for 10 million entries, scaled down. Compaction always keeps up.
+struct ScaledTree {
+    static constexpr std::uint64_t flushes = 25; // enough to write every key once
+    static constexpr std::uint64_t keys_per_flush = 100;
+
+    TablesFixture<table::Lsm<>> fixture{.options = {.file_bytes_max = 16_KiB, .level_bytes_base = 128_KiB}};
+    std::uint64_t flushed_bytes = 0;
+    std::uint64_t rest_bytes_max = 0;
+    std::uint64_t peak_bytes = 0;
+
+    // Writes every key once. Each flush spans the whole key range.
+    void write_all() {
+        for (std::uint64_t at = 0; at < flushes; ++at) {
+            const std::uint64_t before = fixture.bytes_written;
+            fixture.flush(at, keys_per_flush, flushes);
+            flushed_bytes += fixture.bytes_written - before;
+            while (auto job = next_job()) finish(*job);
+            rest_bytes_max = std::max(rest_bytes_max, disk_bytes());
+        }
+    }
+    std::unique_ptr<table::Lsm<>::Tables<threads::One>::Job> next_job() {
+        auto& tables = *fixture.tables;
+        if (tables.space_score(false) > 1) return tables.plan_for_space(*tables.current(), {});
+        return tables.plan(*tables.current(), {}, false);
+    }
+    void finish(table::Lsm<>::Tables<threads::One>::Job& job) {
+        while (!job.step(1_MiB).value()) {
+            peak_bytes = std::max(peak_bytes, disk_bytes());
+            fixture.apply(job.take_finished().value());
+        }
+        peak_bytes = std::max(peak_bytes, disk_bytes());
+        fixture.apply(job.edit());
+    }
+    std::uint64_t disk_bytes() {
+        std::uint64_t bytes = 0;
+        const auto names = fixture.world.files().list("/live").value();
+        for (const std::string& name : names) bytes += fixture.world.contents("/live/" + name).value().size();
+        return bytes;
+    }
+};
+
+double ratio(std::uint64_t a, std::uint64_t b) { return static_cast<double>(a) / static_cast<double>(b); }
 
 template <class Lsm, ThreadsTag Threads = threads::One>
 void check_laws(std::uint64_t rounds) {
@@ -168,6 +213,59 @@ TEST_CASE("under random writes each policy stays within its limits on runs and w
     CHECK(tiered <= 3);
     CHECK(lazy <= 5);
     CHECK(leveled <= 10);
+}
+
+TEST_CASE("overwrites keep space amplification within its goal and new keys cause no extra compactions") {
+    ScaledTree tree;
+    tree.write_all();
+    const std::uint64_t live_bytes = tree.disk_bytes();
+    const std::uint64_t fill_written = tree.fixture.bytes_written;
+    const double fill = ratio(fill_written, std::exchange(tree.flushed_bytes, 0));
+    tree.write_all();
+    tree.peak_bytes = 0; // the first merge also moved new keys into the oldest run, so it kept its inputs for longer
+    for (int round = 0; round < 3; ++round) tree.write_all();
+    const double overwrite = ratio(tree.fixture.bytes_written - fill_written, tree.flushed_bytes);
+    const double rest = ratio(tree.rest_bytes_max, live_bytes);
+    const double peak = ratio(tree.peak_bytes, live_bytes);
+    MESSAGE("space at rest " << rest << ", peak " << peak << "; written: fill " << fill << ", overwrite " << overwrite);
+    CHECK(rest <= 1.3);
+    CHECK(peak <= 1.8);
+    CHECK(fill <= 2.7);
+    CHECK(overwrite <= 5.5);
+}
+
+TEST_CASE("a compaction that stops after any subcompaction loses no key and revives no erased key") {
+    for (int edits = 1;; ++edits) {
+        TablesFixture<table::Lsm<>> fixture;
+        for (int times = 0; times < 2; ++times) fixture.flush(0, 1000);
+        REQUIRE(fixture.compact(true));
+        fixture.flush(0, 500, 2);
+        fixture.flush(0, 250, 4, Kind::tombstone);
+        auto job = fixture.tables->plan_for_space(*fixture.tables->current(), {});
+        REQUIRE(job != nullptr);
+        int taken = 0;
+        while (taken < edits && !job->step(4_KiB).value()) {
+            const TableEdit finished = job->take_finished().value();
+            if (finished.empty()) continue;
+            ++taken;
+            fixture.apply(finished);
+            REQUIRE(fixture.files_on_disk() == fixture.stats().files); // the job no longer holds the replaced files
+        }
+        if (taken < edits) {
+            CHECK(taken >= 3);
+            break;
+        }
+        const auto world = fixture.world.crash(CrashChoice::nothing_unsynced());
+        const auto files = fixture.tables->files(*fixture.tables->current());
+        const auto recovered =
+            table::Lsm<>::Tables<threads::One>::open({world->environment(), "/live", 42, false}, small, files);
+        REQUIRE(recovered.has_value());
+        CHECK((*recovered)->verify(*(*recovered)->current()).has_value());
+        job.reset();
+        for (std::uint64_t key = 0; key < 1000; ++key) REQUIRE(fixture.has(key) == (key % 4 != 0));
+        REQUIRE(fixture.compact(true));
+        CHECK(fixture.stats().entries == 750);
+    }
 }
 
 TEST_CASE("compaction debt grows with flushed data and compaction reduces it to zero") {

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -17,6 +18,20 @@ namespace kvilt::table {
 // Merges the input files that overlap. A file that overlaps no other input is normally moved to the output level
 // without being rewritten (a trivial move). Reads and flushes continue while the job runs. The directory must outlive
 // the job. Not thread-safe.
+//
+// A job that merges into an existing run is incremental. It is split into subcompactions that each cover about two
+// files of that run, and the caller may replace those files by their outputs without waiting for the whole job.
+//
+// 1. An output file ends where a subcompaction ends, so installed outputs never overlap the run's remaining files.
+// 2. Inputs from newer runs stay until the final edit. They shadow every record that the outputs took from them, and
+//    still hold the tombstones that the outputs dropped. Reads therefore see the same data after every edit, and the
+//    job may be abandoned, or the process may crash, at any point.
+// 3. Until the final edit, a record may be in two runs. The next merge of those runs drops the second copy.
+// 4. Installed outputs survive a failure of the job, so they must not use up the disk. If the run is growing, outputs
+//    are held back until installing them frees twice the growth that is projected for the whole job. The disk has then
+//    proved that it has room for the rest, and a job that fails before that point gives all of its space back.
+//
+// docs/decisions/0071-space-amplification-goal.md
 template <class TableDirectory>
 class CompactionJob {
 public:
@@ -30,25 +45,52 @@ public:
         : directory_(&directory), level_(plan.level), run_(plan.run ? *plan.run : directory.allocate_number()),
           file_bytes_max_(file_bytes_max),
           writer_(directory, level_, run_, file_bytes_max, snapshots, {version, level_, plan.inputs}, erased) {
+        writer_.use_direct_io(writeback_);
         group_inputs(version, plan, snapshots, erased.get());
     }
 
     // Processes about `bytes_budget` bytes of records, and syncs each file that it completes. Returns true once the
-    // outputs are complete and durable. After an error the job must be destroyed, which deletes its outputs.
+    // outputs are complete and durable. After an error the job must be destroyed, which deletes any outputs that
+    // take_finished() has not returned.
     [[gnu::noinline]] Result<bool> step(std::size_t bytes_budget) {
         if (failed_)
             return failure(Errc::closed, "compact SSTables", "this compaction job has already failed: plan a new one");
         if (done_) return true;
+        at_boundary_ = false;
         auto result = work(bytes_budget);
         failed_ = !result;
         return result;
     }
 
-    // The result of the finished job.
+    // If the last step ended a subcompaction, may return an edit that replaces the inputs finished so far by their
+    // outputs, which are durable. Otherwise the edit is empty. The caller must apply the edit or destroy the job.
+    [[gnu::noinline]] Result<TableEdit> take_finished() {
+        TableEdit finished;
+        if (!std::exchange(at_boundary_, false) || !has_room_to_finish()) return finished;
+        KVILT_TRY(directory_->sync());
+        for (; taken_count_ < finished_count_; ++taken_count_)
+            for (const std::uint64_t number : subcompactions_[taken_count_].files) {
+                finished.removed.push_back(number);
+                std::erase(edit_.removed, number);
+            }
+        writer_.release_to(finished);
+        bytes_taken_ += finished.bytes_written();
+        return finished;
+    }
+
+    // The results of the finished job. The edit omits everything that take_finished() has already returned.
     TableEdit edit() const { return edit_; }
+    std::uint64_t bytes_written() const noexcept { return bytes_taken_ + edit_.bytes_written(); }
     std::uint64_t run() const noexcept { return run_; } // the output run
+    // The number of a file that only the final edit deletes, or 0 if the job rewrites nothing. Call it before step().
+    std::uint64_t last_input() const noexcept {
+        if (!subcompactions_.empty()) return subcompactions_.back().files.back();
+        return groups_.empty() ? 0 : groups_.back().back().reader->file().number;
+    }
 
 private:
+    using Merge = kvilt::detail::Merge<RunCursor<Reader>>;
+
     // A range of overlapping files within the sorted inputs. Most sets contain a single file.
     struct OverlapSet {
         std::size_t begin;
@@ -56,6 +98,13 @@ private:
         Bytes key_last; // the largest key in the set
         bool small;     // a single file under a quarter of the maximum file size
         bool merge;
+    };
+
+    // Consecutive inputs from the output run.
+    struct Subcompaction {
+        std::vector<std::uint64_t> files{};
+        std::uint64_t bytes = 0;
+        std::string key_last{};
     };
 
     // Sorts the inputs by key, finds which of them overlap, and decides which files to merge and which to move.
@@ -84,7 +133,7 @@ private:
             const bool joins =
                 at != 0 && overlap_sets[at - 1].merge &&
                 !target_file_between(version, overlap_sets[at - 1].key_last, inputs[overlap_set.begin].first);
-            if (overlap_set.merge && !joins) group_begins_.push_back(merged_.size());
+            if (overlap_set.merge && !joins) groups_.emplace_back();
             for (std::size_t input = overlap_set.begin; input < overlap_set.end; ++input)
                 overlap_set.merge ? merge(inputs[input]) : move(inputs[input]);
         }
@@ -120,8 +169,10 @@ private:
         return file.tombstones != 0 || !reader.single_version() || file.bytes < file_bytes_max_ / 2;
     }
 
+    bool in_output_run(const OpenFile<Reader>& file) const noexcept { return file.level == level_ && file.run == run_; }
+
     void move(const OpenFile<Reader>& file) {
-        if (file.level == level_ && file.run == run_) return;
+        if (in_output_run(file)) return;
         edit_.removed.push_back(file.reader->file().number);
         edit_.added.push_back(file.reader->file());
         edit_.added.back().level = level_;
@@ -129,7 +180,32 @@ private:
     }
     void merge(const OpenFile<Reader>& file) {
         edit_.removed.push_back(file.reader->file().number);
-        merged_.push_back(file);
+        groups_.back().push_back(file);
+        if (!in_output_run(file)) return;
+        if (subcompactions_.empty() || is_full(subcompactions_.back())) subcompactions_.emplace_back();
+        subcompactions_.back().files.push_back(file.reader->file().number);
+        subcompactions_.back().bytes += file.reader->file().bytes;
+        subcompactions_.back().key_last = file.last;
+    }
+    // The last output of a subcompaction is usually a short file, so smaller ones would raise the number of files.
+    bool is_full(const Subcompaction& subcompaction) const noexcept {
+        return subcompaction.bytes >= file_bytes_max_ + file_bytes_max_ / 2;
+    }
+
+    // See invariant 4.
+    bool has_room_to_finish() const noexcept {
+        double total = 0;    // all inputs from the output run
+        double finished = 0; // the inputs that have been merged
+        double freed = 0;    // the merged inputs that have not been replaced yet
+        for (std::size_t at = 0; at < subcompactions_.size(); ++at) {
+            const auto bytes = static_cast<double>(subcompactions_[at].bytes);
+            total += bytes;
+            if (at < finished_count_) finished += bytes;
+            if (at < finished_count_ && at >= taken_count_) freed += bytes;
+        }
+        std::uint64_t written = bytes_taken_;
+        for (const OpenFile<Reader>& file : writer_.files()) written += file.reader->file().bytes;
+        return freed >= 2 * (static_cast<double>(written) - finished) * total / finished;
     }
 
     Result<bool> work(std::size_t bytes_budget) {
@@ -142,6 +218,11 @@ private:
                 continue;
             }
             const Record record = merge_.record();
+            if (finished_count_ + 1 < subcompactions_.size() &&
+                record.key > Bytes(subcompactions_[finished_count_].key_last)) [[unlikely]] {
+                KVILT_TRY(end_subcompaction(std::string(record.key)));
+                return false;
+            }
             spent += record_bytes + record.key.size() + record.cell.stamp.size() + record.cell.value.size();
             KVILT_TRY(writer_.add(record));
             merge_.next();
@@ -150,24 +231,40 @@ private:
     }
 
     bool open_group() {
-        if (next_group_ == group_begins_.size()) return false;
-        const std::size_t begin = group_begins_[next_group_++];
-        const std::size_t end = next_group_ == group_begins_.size() ? merged_.size() : group_begins_[next_group_];
-        const std::span<OpenFile<Reader>> files(merged_.data() + begin, end - begin);
-        sort_files<Reader>(files, OpenFile<Reader>::by_run);
+        if (next_group_ == groups_.size()) return false;
+        merge_ = Merge({});
+        merging_ = std::move(groups_[next_group_++]);
+        sort_files<Reader>(merging_, OpenFile<Reader>::by_run);
+        open_merge();
+        merge_.seek_first();
+        return true;
+    }
+
+    // Closes the subcompaction's inputs so that they can be deleted, and resumes the merge at `next_key` without them.
+    [[gnu::noinline]] Result<void> end_subcompaction(const std::string& next_key) {
+        KVILT_TRY(writer_.finish_file());
+        ++finished_count_;
+        merge_ = Merge({});
+        std::erase_if(merging_, [&](const OpenFile<Reader>& file) { return file.last < Bytes(next_key); });
+        open_merge();
+        merge_.seek(next_key);
+        at_boundary_ = true;
+        return {};
+    }
+
+    void open_merge() {
+        const std::span<const OpenFile<Reader>> files(merging_);
         std::vector<RunCursor<Reader>> sources;
         for (std::size_t run = 0, next = 0; run < files.size(); run = next) {
             while (next < files.size() && files[next].same_run(files[run])) ++next;
             sources.emplace_back(files.subspan(run, next - run),
                                  reads::CacheUse::bypass); // avoid polluting the block cache
         }
-        merge_ = kvilt::detail::Merge<RunCursor<Reader>>(std::move(sources));
-        merge_.seek_first();
-        return true;
+        merge_ = Merge(std::move(sources));
     }
 
     Result<bool> complete() {
-        if (!merged_.empty()) KVILT_TRY(directory_->sync());
+        if (!groups_.empty()) KVILT_TRY(directory_->sync());
         writer_.release_to(edit_);
         done_ = true;
         return true;
@@ -177,14 +274,20 @@ private:
     std::uint32_t level_;
     std::uint64_t run_;
     std::uint64_t file_bytes_max_;
+    table_file::EarlyWriteback writeback_{};
     RunWriter<TableDirectory> writer_;
     TableEdit edit_{};
     // The inputs to merge, grouped by ascending key range. These references keep the files open if the Version is
     // freed.
-    std::vector<OpenFile<Reader>> merged_{};
-    std::vector<std::size_t> group_begins_{}; // the index in merged_ at which each group starts
+    std::vector<std::vector<OpenFile<Reader>>> groups_{};
     std::size_t next_group_ = 0;
-    kvilt::detail::Merge<RunCursor<Reader>> merge_{{}};
+    std::vector<OpenFile<Reader>> merging_{}; // the current group, which merge_ reads
+    Merge merge_{{}};
+    std::vector<Subcompaction> subcompactions_{}; // in key order; the last one ends with the job
+    std::size_t finished_count_ = 0;
+    std::size_t taken_count_ = 0; // the subcompactions that take_finished() has returned
+    std::uint64_t bytes_taken_ = 0;
+    bool at_boundary_ = false;
     bool done_ = false;
     bool failed_ = false;
 };

@@ -1,4 +1,4 @@
-// Writes chunks of an SSTable with direct I/O, bypassing the page cache.
+// Writes chunks of an SSTable with direct I/O, which bypasses the page cache, or with early writeback.
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
@@ -33,6 +33,17 @@ public:
 protected:
     static Bytes bytes_of(const std::vector<Page>& pages, std::size_t count) noexcept {
         return {reinterpret_cast<const char*>(pages.data()), count};
+    }
+};
+
+// Writes through the page cache, and starts the writeback of each chunk at once. The device then works while the next
+// chunk is built, and the sync at the end of the file has little left to wait for.
+class EarlyWriteback final : public DirectWriter {
+public:
+    Result<void> write(File& file, std::uint64_t offset, std::vector<Page>& pages, std::size_t count) override {
+        KVILT_TRY(file.write_at(offset, bytes_of(pages, count)));
+        file.start_writeback(offset, count);
+        return {};
     }
 };
 

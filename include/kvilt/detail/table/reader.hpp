@@ -124,6 +124,13 @@ public:
                index.place(index.find(from, true)).offset;
     }
 
+    // A seek key for the block that lies about `offset` bytes into the file. Empty if the index cannot be read.
+    Bytes key_near(std::uint64_t offset) const {
+        if (!load()) return {};
+        const std::size_t blocks = parts_.index.blocks();
+        return parts_.index.separator(std::min(static_cast<std::size_t>(offset * blocks / file_.bytes), blocks - 1));
+    }
+
     const TableFile& file() const noexcept { return file_; }
     bool single_version() const noexcept { return parts_.footer.single_version; } // no key has two versions
 

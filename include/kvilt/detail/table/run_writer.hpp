@@ -70,7 +70,7 @@ public:
         for (const OpenFile<Reader>& file : finished_) file.reader->mark_obsolete();
     }
 
-    // Uses direct I/O, for runs that will not be read soon. The first file still goes through the page cache, because a
+    // Hands the data blocks of every file but the first to `writer`. The first file is written normally, because a
     // small run is likely to be read or compacted soon.
     void use_direct_io(table_file::DirectWriter& writer) noexcept { direct_ = &writer; }
 
@@ -155,7 +155,7 @@ private:
             KVILT_TRY_ASSIGN(builder, directory_->create());
             builder_.emplace(std::move(builder));
             builder_->reuse(std::move(filter_));
-            if (direct_ != nullptr && !finished_.empty()) builder_->use_direct_io(*direct_);
+            if (!std::exchange(is_first_file_, false) && direct_ != nullptr) builder_->use_direct_io(*direct_);
         }
         return builder_->add(record);
     }
@@ -182,6 +182,7 @@ private:
     OlderRuns<Reader> older_;
     RangeTombstonesPtr erased_; // range tombstones whose covered records are invisible to every reader
     table_file::DirectWriter* direct_ = nullptr;
+    bool is_first_file_ = true;
     std::optional<Builder> builder_{};
     typename Builder::FilterBuilder filter_{}; // kept so that the next file can reuse its memory
     std::vector<OpenFile<Reader>> finished_{};

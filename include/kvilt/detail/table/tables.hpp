@@ -18,6 +18,38 @@
 
 namespace kvilt::table {
 
+// Estimates how much space overwritten records take.
+//
+// File sizes cannot distinguish overwrites from new keys, and compacting new keys frees nothing. This function
+// therefore samples keys at even byte intervals from every run but the oldest, and looks each key up in the older runs.
+// It assumes that a record is as large as the version it replaces. An unreadable sample counts as a new key, and the
+// error is left for the read or compaction that needs the block. Requires at least one run.
+// docs/decisions/0071-space-amplification-goal.md
+template <class Reader>
+std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
+    constexpr std::uint64_t samples = 128; // a standard error of at most 4.5 % of the sampled runs
+    std::uint64_t upper_bytes = 0;
+    for (std::size_t at = 0; at < version.bounds(version.runs() - 1).begin; ++at)
+        upper_bytes += version.files()[at].bytes;
+    const std::uint64_t stride = std::max<std::uint64_t>(upper_bytes / samples, 1_KiB);
+    std::uint64_t garbage_bytes = 0;
+    std::uint64_t offset = stride / 2;
+    for (std::size_t run = 0; run + 1 < version.runs(); ++run)
+        for (const OpenFile<Reader>& file : version.files_of(run)) {
+            const Reader& reader = *file.reader;
+            for (; offset < reader.file().bytes; offset += stride) {
+                typename Reader::Cursor cursor(reader, reads::CacheUse::bypass);
+                cursor.seek(reader.key_near(offset));
+                if (!cursor.valid()) continue;
+                typename Reader::Found older;
+                if (const auto hit = version.find_below(run, cursor.record().key, older); hit && *hit)
+                    garbage_bytes += stride;
+            }
+            offset -= reader.file().bytes;
+        }
+    return garbage_bytes;
+}
+
 // Implements the interface in table/concept.hpp. The SSTables are grouped into sorted runs, and the runs into levels. A
 // Version is an immutable list of those runs. A flush, compaction or bulk load writes new files and describes the
 // change in a TableEdit. The caller passes the edit to prepare(), appends it to the manifest, and then calls install().
@@ -59,7 +91,7 @@ public:
             KVILT_TRY_ASSIGN(reader, tables->directory_.open(file));
             files.emplace_back(std::move(reader), file.level, file.run);
         }
-        tables->current_ = new Version(std::move(files), tables->shape_);
+        tables->current_ = new Version(std::move(files), tables->limits_);
         KVILT_TRY(tables->check_runs());
         return tables;
     }
@@ -79,6 +111,7 @@ public:
         Files removed_files;
         Files unchecked;
         std::vector<std::uint64_t> newly_listed; // files that the edit adds to the manifest for the first time
+        std::uint64_t flushed_bytes = 0;         // the size of the newly listed files in level 0
     };
     [[gnu::noinline]] Prepared prepare(const TableEdit& edit) {
         Prepared prepared{.version = nullptr, .removed_files = {}, .unchecked = unchecked_, .newly_listed = {}};
@@ -87,6 +120,7 @@ public:
         for (const TableFile& file : edit.added) {
             if (move_file(file.number, directory_.pending, files)) {
                 prepared.newly_listed.push_back(file.number);
+                if (file.level == 0) prepared.flushed_bytes += file.bytes;
                 if (checks_ahead) prepared.unchecked.push_back(files.back());
             } else { // the file only moves to another level or run
                 move_file(file.number, prepared.removed_files, files);
@@ -97,7 +131,7 @@ public:
         Files never_checked;
         for (const auto& file : prepared.removed_files)
             move_file(file.reader->file().number, prepared.unchecked, never_checked);
-        prepared.version = std::make_unique<const Version>(std::move(files), shape_);
+        prepared.version = std::make_unique<const Version>(std::move(files), limits_);
         return prepared;
     }
     [[gnu::noinline]] const Version* install(Prepared prepared) noexcept {
@@ -106,6 +140,8 @@ public:
         current_ = prepared.version.release();
         unchecked_.swap(prepared.unchecked);
         next_unchecked_block_ = 0;
+        garbage_bytes_max_ += prepared.flushed_bytes;
+        garbage_sampled_ = false;
         assert(check_runs());
         return current_;
     }
@@ -142,10 +178,10 @@ public:
     }
 
     // Picks the next compaction, or returns null if none is needed. Unless `everything` requests a full compaction, the
-    // priorities are space amplification, the run and level limits, expired records, and finally range tombstones.
+    // priorities are the run and level limits, expired records, and finally range tombstones.
     [[gnu::noinline]] std::unique_ptr<Job> plan(const Version& version, const Snapshots& snapshots, bool everything,
                                                 const RangeTombstonesPtr& erased = nullptr) {
-        const CompactionPicker picker = version.picker(shape_);
+        const CompactionPicker picker = version.picker(limits_);
         if (everything && fully_compacted(version, snapshots, erased)) return nullptr;
         auto plan = everything ? picker.pick_everything() : picker.pick();
         if constexpr (Retention::expires) {
@@ -154,16 +190,35 @@ public:
         if (!plan && erased != nullptr) plan = pick_erased(version, *erased);
         if (!plan) return nullptr;
         auto job = std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
-        last_full_compaction_ = everything ? FullCompaction{job->run(), snapshots} : FullCompaction{};
+        last_full_compaction_ =
+            everything ? FullCompaction{job->run(), job->last_input(), snapshots} : FullCompaction{};
         return job;
     }
 
     [[gnu::noinline]] std::unique_ptr<Job> plan_small_files(const Version& version, const Snapshots& snapshots,
                                                             const RangeTombstonesPtr& erased = nullptr) {
-        const auto plan = version.picker(shape_).pick_small_files(options_.file_bytes_max / 4);
+        const auto plan = version.picker(limits_).pick_small_files(options_.file_bytes_max / 4);
         if (!plan) return nullptr;
         last_full_compaction_ = {};
         return std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
+    }
+
+    // Scores the current Version; see CompactionPicker::space_score(). Samples each Version at most once, and only if
+    // enough has been flushed since the last sample to exceed the goal.
+    [[gnu::noinline]] double space_score(bool idle) {
+        const CompactionPicker picker = current_->picker(limits_);
+        if (!garbage_sampled_ && picker.space_score(garbage_bytes_max_, idle) > 1) {
+            garbage_bytes_max_ = estimate_garbage_bytes(*current_);
+            garbage_sampled_ = true;
+        }
+        return picker.space_score(garbage_bytes_max_, idle);
+    }
+    [[gnu::noinline]] std::unique_ptr<Job> plan_for_space(const Version& version, const Snapshots& snapshots,
+                                                          const RangeTombstonesPtr& erased = nullptr) {
+        if (version.runs() < 2) return nullptr;
+        last_full_compaction_ = {};
+        return std::make_unique<Job>(directory_, version, version.picker(limits_).pick_into_oldest_run(),
+                                     options_.file_bytes_max, snapshots, erased);
     }
 
     std::uint64_t merge_after_reads() const noexcept { return options_.merge_after_reads; }
@@ -171,7 +226,7 @@ public:
                                                           std::uint64_t reads,
                                                           const RangeTombstonesPtr& erased = nullptr) {
         if (version.runs() < 2) return nullptr;
-        const auto plan = version.picker(shape_).pick_for_reads(reads);
+        const auto plan = version.picker(limits_).pick_for_reads(reads);
         if (!plan) return nullptr;
         last_full_compaction_ = {};
         return std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
@@ -273,14 +328,15 @@ private:
     // The output run of the last full compaction, and the snapshots for which it had to keep old versions.
     struct FullCompaction {
         std::uint64_t run = 0;
+        std::uint64_t last_input = 0; // stays in the tree if the compaction did not finish
         std::vector<Sequence> snapshots{};
     };
 
     Tables(const TableContext& context, const Options& options)
-        : options_(options), shape_{.ratio = Compaction::ratio,
-                                    .runs_upper = Compaction::runs_upper,
-                                    .runs_last = Compaction::runs_last,
-                                    .level_bytes_base = options.level_bytes_base},
+        : options_(options), limits_{.ratio = Compaction::ratio,
+                                     .runs_upper = Compaction::runs_upper,
+                                     .runs_last = Compaction::runs_last,
+                                     .level_bytes_base = options.level_bytes_base},
           directory_(context, {.block_bytes = options.block_bytes},
                      std::make_shared<typename Directory::Cache>(options.cache_bytes_max)) {}
 
@@ -307,20 +363,26 @@ private:
         if constexpr (Retention::expires)
             for (const TableFile& file : version.files())
                 if (file.deadlines.any_expired(snapshots.expired_until)) return false;
-        if (version.bounds(0).run == last_full_compaction_.run && snapshots == last_full_compaction_.snapshots)
-            return true;
+        bool repeats =
+            version.bounds(0).run == last_full_compaction_.run && snapshots == last_full_compaction_.snapshots;
+        for (const TableFile& file : version.files())
+            repeats = repeats && file.number != last_full_compaction_.last_input;
+        if (repeats) return true;
         for (const auto& file : version.open_files())
             if (file.reader->file().tombstones != 0 || !file.reader->single_version()) return false;
         return true;
     }
 
     Options options_;
-    Shape shape_;
+    LevelLimits limits_;
     Directory directory_;
     const Version* current_ = nullptr;
     Files unchecked_;                      // newly written files whose blocks are not all verified yet
     std::size_t next_unchecked_block_ = 0; // the next block to verify in unchecked_.back()
     FullCompaction last_full_compaction_{};
+    // The last estimate of overwritten bytes, plus the bytes flushed since. Unbounded until the first estimate.
+    std::uint64_t garbage_bytes_max_ = std::uint64_t{1} << 62;
+    bool garbage_sampled_ = false; // garbage_bytes_max_ is the estimate for the current Version
 };
 
 } // namespace kvilt::table

@@ -18,8 +18,8 @@ namespace kvilt::table {
 // An SSTable and its position in a Version. Caches the key range and the first eight bytes of each bound for searching.
 template <class Reader>
 struct OpenFile {
-    OpenFile(std::shared_ptr<Reader> file_reader, std::uint32_t its_level, std::uint64_t its_run)
-        : reader(std::move(file_reader)), level(its_level), run(its_run), first(reader->file().key_first),
+    OpenFile(std::shared_ptr<Reader> file_reader, std::uint32_t file_level, std::uint64_t file_run)
+        : reader(std::move(file_reader)), level(file_level), run(file_run), first(reader->file().key_first),
           last(reader->file().key_last), first_head(coding::head(first)), last_head(coding::head(last)),
           sequence_lowest(reader->file().sequence_lowest) {}
 
@@ -91,7 +91,7 @@ struct LookupKey {
 template <class Reader>
 class Version {
 public:
-    Version(std::vector<OpenFile<Reader>> files, const Shape& shape) : open_files_(std::move(files)) {
+    Version(std::vector<OpenFile<Reader>> files, const LevelLimits& limits) : open_files_(std::move(files)) {
         sort_files<Reader>(open_files_, OpenFile<Reader>::by_run);
         for (const OpenFile<Reader>& file : open_files_) {
             if (runs_.empty() || runs_.back().level != file.level || runs_.back().run != file.run)
@@ -102,7 +102,7 @@ public:
             files_.back().level = file.level;
             files_.back().run = file.run;
         }
-        debt_bytes_ = picker(shape).debt_bytes();
+        debt_bytes_ = picker(limits).debt_bytes();
     }
 
     std::size_t runs() const noexcept { return runs_.size(); }
@@ -113,13 +113,19 @@ public:
     const std::vector<TableFile>& files() const noexcept { return files_; } // newest run first, by key within a run
     const std::vector<OpenFile<Reader>>& open_files() const noexcept { return open_files_; } // in the same order
     std::uint64_t debt_bytes() const noexcept { return debt_bytes_; }
-    CompactionPicker picker(const Shape& shape) const { return CompactionPicker(shape, files_, runs_); }
+    CompactionPicker picker(const LevelLimits& limits) const { return CompactionPicker(limits, files_, runs_); }
 
     // Searches the runs from newest to oldest, and stops at the first that has a version of the key at or below `at`.
     // Prefetches the filters of up to eight runs, so that their cache misses overlap.
     template <class Found>
     Result<bool> find(Bytes key, Sequence at, Found& found) const {
         return find_from(0, {key, at}, found);
+    }
+
+    // Like find() for the newest version, but searches only the runs that are older than `run`.
+    template <class Found>
+    Result<bool> find_below(std::size_t run, Bytes key, Found& found) const {
+        return find_from(run + 1, {key, sequence_max}, found);
     }
 
     // find() split into steps for batched lookups. Each step reads the data that the previous step prefetched. The key

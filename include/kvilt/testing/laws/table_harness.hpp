@@ -106,13 +106,22 @@ public:
     // Runs a compaction in slices if one is due, and sometimes abandons it partway through.
     std::string compact(bool everything) {
         const Version& version = *tables_->current();
-        auto job = !everything && random_.one_in(4) ? tables_->plan_for_reads(version, snapshots_, random_.below(2'000))
-                                                    : tables_->plan(version, snapshots_, everything);
+        const auto trigger = everything ? 0 : random_.below(8);
+        auto job = trigger < 5   ? tables_->plan(version, snapshots_, everything)
+                   : trigger < 7 ? tables_->plan_for_reads(version, snapshots_, random_.below(2'000))
+                                 : tables_->plan_for_space(version, snapshots_);
         if (job == nullptr) return {};
         for (;;) {
             auto done = job->step(1 + random_.below(20'000));
             if (!done) return done.error().message();
             if (*done) break;
+            const auto finished = job->take_finished();
+            if (!finished) return finished.error().message();
+            if (!finished->empty()) {
+                apply(*finished);
+                if (auto wrong = compare(); !wrong.empty()) return wrong;
+                if (!everything && random_.one_in(4)) return {};
+            }
             if (!everything && random_.one_in(40)) return {};
             if (!everything && random_.one_in(20)) { // writes continue during a compaction
                 write(random_.below(50), 20);

@@ -89,12 +89,16 @@ public:
         auto done = job->step(bytes);
         if (!done) return compaction_failed(std::move(done).error());
         if (!*done) {
+            auto finished = job->take_finished();
+            if (!finished) return compaction_failed(std::move(finished).error());
+            if (!finished->empty()) KVILT_TRY(commit_edit({.tables = std::move(*finished)}, nullptr));
             job_ = std::move(job);
             return true;
         }
         KVILT_TRY(commit_edit({.tables = job->edit()}, nullptr));
-        timer.finish([&] { return job->edit().bytes_written(); });
+        timer.finish([&] { return job->bytes_written(); });
         restart_read_count();
+        space_merge_started_ = false;
         state_.counters.compactions.fetch_add(1, std::memory_order_relaxed);
         KVILT_TRY(drop_erased_files());
         return true;
@@ -137,6 +141,24 @@ public:
         return {};
     }
 
+    // Returns the overwritten bytes relative to the space amplification goal, which is exceeded above 1. After a merge
+    // for space has failed, returns 0 until another compaction succeeds. Otherwise a disk without room for that merge
+    // would starve smaller compactions and throttle writers forever.
+    double space_score(bool idle) KVILT_REQUIRES(maintainer_lock) {
+        return space_merge_started_ && !job_ ? 0 : state_.tables->space_score(idle);
+    }
+
+    // Starts merging all runs into the oldest if no compaction is running and the space amplification goal is exceeded.
+    // Returns whether it started a job.
+    Result<bool> compact_for_space(bool idle) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        if (job_ || space_score(idle) <= 1) return false;
+        KVILT_TRY(drop_erased_files()); // much cheaper, and may be enough
+        if (space_score(idle) <= 1) return false;
+        job_ = state_.tables->plan_for_space(current(), state_.snapshots.list(), erased_ranges_.hiding());
+        space_merge_started_ = job_ != nullptr;
+        return space_merge_started_;
+    }
+
     // Read-triggered compaction, for when no other work is due. Starts merging runs if enough reads have had to search
     // more than one run, and returns whether it started a job. Does nothing while there is more than one write per
     // eight reads, because the writers need the CPU and will change the runs anyway.
@@ -146,10 +168,10 @@ public:
     {
         const std::uint64_t reads = state_.epochs.reads();
         const Sequence written = state_.published.load(std::memory_order_relaxed);
-        const bool calm = (written - written_before_) * 8 <= reads - reads_before_;
+        const bool read_mostly = (written - written_before_) * 8 <= reads - reads_before_;
         reads_before_ = reads;
         written_before_ = written;
-        if (job_ || !calm) return false;
+        if (job_ || !read_mostly) return false;
         job_ = state_.tables->plan_for_reads(current(), state_.snapshots.list(), reads - reads_at_last_change_,
                                              erased_ranges_.hiding());
         if (!job_) return false;
@@ -192,7 +214,7 @@ public:
     }
 
 private:
-    static constexpr std::size_t spare_bytes_least = 1 << 20;
+    static constexpr std::size_t spare_bytes_min = 1 << 20;
 
     using Tables = typename TablesOf<P>::type;
 
@@ -219,7 +241,7 @@ private:
     void release_spare_segments(std::unique_lock<typename State<P>::WriterMutex> lock) KVILT_UNCHECKED {
         if (state_.log->active() != 0) return;
         state_.free_ready();
-        state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_least, table_bytes() / 8));
+        state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_min, table_bytes() / 8));
         lock.unlock();
         if constexpr (P::durable) state_.log->remove_freed();
     }
@@ -282,12 +304,12 @@ private:
     void install(typename Tables::Prepared prepared, std::unique_ptr<SuperVersion<P>> next,
                  MemTableInstance<P>* flushed, const std::vector<Sequence>& hiding_nothing)
         KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        const auto* former = state_.tables->current();
-        ReclaimEpoch former_birth_epoch = 0;
+        const auto* previous = state_.tables->current();
+        ReclaimEpoch previous_birth_epoch = 0;
         {
             const detail::MutexLock lock(state_.writer);
             *next = state_.current_view();
-            former_birth_epoch = next->tables_birth_epoch;
+            previous_birth_epoch = next->tables_birth_epoch;
             next->tables = state_.tables->install(std::move(prepared));
             next->tables_birth_epoch = state_.epochs.now();
             if (!hiding_nothing.empty()) ErasedRanges<P>::remove(next->range_tombstones, hiding_nothing);
@@ -297,7 +319,7 @@ private:
             }
             state_.publish_view(std::move(next));
         }
-        state_.epochs.retire_delete(former_birth_epoch, const_cast<typename Tables::Version*>(former));
+        state_.epochs.retire_delete(previous_birth_epoch, const_cast<typename Tables::Version*>(previous));
         if (flushed == nullptr) return;
         for (const SegmentNumber number : flushed->segments) state_.retire_segment(number, flushed->birth_epoch);
         state_.epochs.retire_delete(flushed->birth_epoch, flushed);
@@ -308,6 +330,7 @@ private:
     std::unique_ptr<typename Tables::template Flush<FlushSource<P>>> flush_ KVILT_GUARDED_BY(maintainer_lock){};
     MemTableInstance<P>* flushing_ KVILT_GUARDED_BY(maintainer_lock) = nullptr; // the memtable that flush_ writes
     std::unique_ptr<typename Tables::Job> job_ KVILT_GUARDED_BY(maintainer_lock){};
+    bool space_merge_started_ KVILT_GUARDED_BY(maintainer_lock) = false; // and no compaction has finished since
     std::uint64_t reads_at_last_change_ KVILT_GUARDED_BY(maintainer_lock) = 0;
     std::uint64_t reads_before_ KVILT_GUARDED_BY(maintainer_lock) = 0; // as of the last compact_for_reads()
     Sequence written_before_ KVILT_GUARDED_BY(maintainer_lock) = 0;

@@ -38,16 +38,18 @@ struct BoundTask {
 
 // Maintenance runs in bounded slices, either inline in the writers' calls (threads::One) or on a worker thread
 // (threads::Many). A slice advances the flush of the oldest frozen memtable if there is one, and otherwise advances a
-// compaction, which Tables::plan() picks. An idle worker verifies new blocks and starts read-triggered compactions.
+// compaction, which merges all runs if the space amplification goal is exceeded and is otherwise picked by
+// Tables::plan(). An idle worker verifies new blocks and starts read-triggered compactions. Once writes have paused, it
+// applies a tighter space amplification goal.
 //
 // 1. Every slice holds the maintainer lock, which is taken before the writer lock. At most one flush and one compaction
 //    are in progress, and the worker yields the lock to waiting threads between slices.
 // 2. Flushes take priority, so a long compaction delays a flush by only one slice. Without a worker, a high compaction
 //    debt also forces a compaction slice after a flush, so that compaction cannot starve.
-// 3. Backpressure depends only on current sizes. As compaction debt grows, writers run larger slices (threads::One) or
-//    sleep longer (threads::Many).
+// 3. Backpressure depends only on current sizes. As compaction debt or space amplification grows, writers run larger
+//    slices (threads::One) or sleep longer (threads::Many).
 // 4. When too many memtables are frozen, writes stall until the oldest is flushed. A stalled writer runs the flush
-//    itself if it can take the maintainer lock.
+//    itself if it can take the maintainer lock. Writers slow down as they approach that point, so it is rarely reached.
 // 5. A failed slice changes no data. Its error is kept for last_error(), and the next slice retries the work.
 // 6. Closing the store abandons unfinished jobs instead of waiting for them.
 // 7. If the previous process only read the store, the worker starts on the first wake() instead of on open. If its
@@ -78,6 +80,9 @@ public:
     }
     void stop() {
         stopping_.store(true);
+        if constexpr (P::tables && has_worker) {
+            const detail::MutexLock barrier(state_.maintainer); // from here on, the worker does not use worker_
+        }
         timer_.reset();
         worker_deferred_.store(false);
         worker_.reset();
@@ -184,7 +189,7 @@ public:
                     [[maybe_unused]] const Stall<P> stall(state_, StallCause::cleaning_behind);
                     record_result(slice(quantum_bytes));
                 }
-                wait_for_debt();
+                throttle(bytes);
             } else {
                 [[maybe_unused]] const Stall<P> stall(state_, StallCause::maintenance);
                 record_result(slice(slice_for_debt()));
@@ -208,6 +213,8 @@ public:
 
 private:
     static constexpr std::size_t quantum_bytes = 64 << 10;
+    static constexpr std::uint64_t sleep_us_max = 20'000;
+    static constexpr Duration idle_after = 1s; // without writes
     static constexpr std::size_t worker_slice_bytes = 1 << 20;
     static constexpr std::size_t check_slice_bytes = 256 << 10; // takes about 0.1 ms
 
@@ -244,20 +251,49 @@ private:
     // The compaction debt, measured in memtables.
     std::uint64_t debt_in_memtables() const { return debt_bytes() / state_.options.memtable.bytes_max; }
 
-    std::size_t slice_for_debt() const { return quantum_bytes * (4 + static_cast<std::size_t>(debt_in_memtables())); }
+    std::size_t slice_for_debt() const {
+        const std::size_t for_space = space_excess_percent_.load(std::memory_order_relaxed) / 4;
+        return quantum_bytes * (4 + static_cast<std::size_t>(debt_in_memtables()) + for_space);
+    }
 
-    void wait_for_debt() {
-        constexpr std::uint64_t free_of_charge = 8;
-        constexpr std::uint64_t us_least = 4'000; // batch short delays, since each wakeup is costly and may be late
-        constexpr std::uint64_t us_most = 20'000;
-        const std::uint64_t debt = debt_in_memtables();
-        if (debt <= free_of_charge) return;
-        const std::uint64_t us = owed_us_.load(std::memory_order_relaxed) + (debt - free_of_charge) * 100;
-        owed_us_.store(us < us_least ? us : 0, std::memory_order_relaxed);
-        if (us < us_least) return;
+    // Delays a writer whose commit of `bytes` has completed a quantum. The delay for space grows quadratically: it is
+    // 0.4 ms per quantum at 20 % over the goal, and 2.5 ms at 50 %.
+    void throttle(std::size_t bytes) KVILT_EXCLUDES(writer_lock) {
+        constexpr std::uint64_t debt_free = 8;
+        constexpr std::uint64_t sleep_us_min = 4'000; // batch short delays, since each wakeup is costly and may be late
+        const std::uint64_t quanta = std::max<std::size_t>(bytes / quantum_bytes, 1);
+        const std::uint64_t excess = space_excess_percent_.load(std::memory_order_relaxed);
+        const std::uint64_t for_debt = (std::max(debt_in_memtables(), debt_free) - debt_free) * 100;
+        const std::uint64_t for_compaction = std::max(for_debt, quanta * excess * excess);
+        const std::uint64_t for_flush = quanta * flush_delay_us();
+        if (for_compaction == 0 && for_flush == 0) return;
+        const std::uint64_t us = owed_us_.load(std::memory_order_relaxed) + std::max(for_compaction, for_flush);
+        owed_us_.store(us < sleep_us_min ? us : 0, std::memory_order_relaxed);
+        if (us < sleep_us_min) return;
         note_stall();
-        [[maybe_unused]] const Stall<P> stall(state_, StallCause::compaction_behind);
-        state_.disk.environment.clock->sleep_for(from_us(std::min(us, us_most)));
+        [[maybe_unused]] const Stall<P> stall(state_, for_flush > for_compaction ? StallCause::memtables_full
+                                                                                 : StallCause::compaction_behind);
+        state_.disk.environment.clock->sleep_for(from_us(std::min(us, sleep_us_max)));
+    }
+
+    // The delay per quantum while no further memtable can be frozen. It rises from 0 to the longest sleep over the last
+    // eighth of the active memtable, which spreads the wait for the flush over many writes. A small memtable is
+    // flushed in about the time of one such sleep, so its writers are not delayed.
+    std::uint64_t flush_delay_us() KVILT_EXCLUDES(writer_lock) {
+        if constexpr (P::tables) {
+            const std::size_t bytes_max = state_.options.memtable.bytes_max;
+            if (bytes_max < 8_MiB || !too_many_frozen()) return 0;
+            const detail::MutexLock lock(state_.writer);
+            // A memtable is frozen only when its WAL segment ends, so the rest of that segment is the room that is
+            // left.
+            const std::size_t room = state_.log->room();
+            const std::size_t ramp_bytes = bytes_max / 8;
+            if (room >= ramp_bytes || state_.active->log_bytes + state_.active->index.bytes_used() + room < bytes_max)
+                return 0;
+            const std::uint64_t percent = (ramp_bytes - room) / (ramp_bytes / 100);
+            return sleep_us_max * percent * percent * percent / 1'000'000;
+        }
+        return 0;
     }
 
     // Uses the Writer without its lock, because no other thread can access the engine yet.
@@ -308,6 +344,8 @@ private:
                 const detail::MutexLock writing(state_.writer);
                 if (writer_.may_freeze()) KVILT_TRY(writer_.freeze());
             }
+            const double excess = std::clamp(maintainer_.space_score(false) - 1, 0.0, 2.0);
+            space_excess_percent_.store(static_cast<std::size_t>(100 * excess), std::memory_order_relaxed);
             if (maintainer_.flush_due()) {
                 KVILT_TRY_ASSIGN(flushed, maintainer_.flush_slice(bytes));
                 // Without a worker, a small memtable may fill up again before every slice, which would starve
@@ -316,6 +354,7 @@ private:
                 if (has_worker || !flushed || maintainer_.flush_due() || debt_in_memtables() < debt_max) return true;
             }
             if (stopping_.load()) return false; // do not delay closing; the compaction is picked again later
+            if (excess > 0) KVILT_TRY(maintainer_.compact_for_space(false));
             return maintainer_.compact_slice(bytes);
         } else if constexpr (P::durable) {
             if (P::erases_ranges && state_.range_tombstones() != nullptr && !stopping_.load()) {
@@ -401,6 +440,11 @@ private:
             const auto more = slice(worker_slice_bytes);
             record_result(more);
             report_events();
+            if constexpr (P::tables)
+                if (!more) { // retry at the next wake(), but not every second
+                    const detail::MutexLock lock(state_.maintainer);
+                    set_ticking(false);
+                }
             if (!more || (!*more && !run_idle_work(calls_before))) return;
         }
     }
@@ -417,6 +461,7 @@ private:
             {
                 const detail::MutexLock lock(state_.maintainer);
                 maintainer_.try_release_spare_segments();
+                if (compact_if_writes_paused()) return true;
             }
             for (Result<bool> more = true; more && *more;) {
                 while (state_.maintainer.has_waiters()) ::sched_yield();
@@ -431,6 +476,32 @@ private:
             return reads_between_checks_ != 0 && maintainer_.compact_for_reads();
         }
         return false;
+    }
+
+    // Applies the tighter space amplification goal if nothing has been written for a second, and returns whether that
+    // started a compaction. Nothing wakes the worker when writes stop, so it ticks while that goal is exceeded.
+    KVILT_REQUIRES(maintainer_lock)
+    KVILT_EXCLUDES(writer_lock)
+    bool compact_if_writes_paused()
+        requires P::tables
+    {
+        if (stopping_.load()) return false;
+        const bool exceeded = maintainer_.space_score(true) > 1;
+        const bool was_ticking = ticking_;
+        set_ticking(exceeded);
+        if (!exceeded) return false;
+        const auto now = state_.disk.environment.clock->monotonic_time();
+        const Sequence written = state_.published.load(std::memory_order_relaxed);
+        if (std::exchange(last_written_, written) != written || !was_ticking) last_write_time_ = now;
+        if (now - last_write_time_ < idle_after) return false;
+        const auto started = maintainer_.compact_for_space(true);
+        if (!started) record_result(started);
+        return started.value_or(false);
+    }
+
+    void set_ticking(bool ticking) KVILT_REQUIRES(maintainer_lock) {
+        if (stopping_.load() || std::exchange(ticking_, ticking) == ticking) return;
+        worker_->tick_every(ticking ? idle_after : Duration());
     }
 
     // The timer's task. It needs its own thread, because a compaction can keep the worker busy for a long time.
@@ -448,6 +519,11 @@ private:
     std::unique_ptr<Worker> timer_{}; // with Sync::interval
     Count owed_bytes_{0};
     Count owed_us_{0};
+    Count space_excess_percent_{0}; // how far the space amplification goal was exceeded at the last slice
+    bool ticking_ KVILT_GUARDED_BY(maintainer_lock) = false;
+    Sequence last_written_ KVILT_GUARDED_BY(maintainer_lock) = 0;
+    // When the worker first saw last_written_.
+    std::chrono::microseconds last_write_time_ KVILT_GUARDED_BY(maintainer_lock){};
     mutable Count wake_calls_{0}; // the number of wake() calls
     typename P::Threads::template Atomic<bool> stopping_{false};
     typename P::Threads::template Atomic<bool> worker_deferred_{false};

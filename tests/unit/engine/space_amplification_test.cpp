@@ -1,0 +1,200 @@
+// Checks when a store merges runs to save disk space, how it throttles writers, and what it does if space runs out.
+#include <kvilt/testing/memory_world.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../stores.hpp"
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <string>
+#include <utility>
+
+using namespace kvilt;
+using namespace std::chrono_literals;
+
+namespace {
+
+// The worker runs only in run_pending(), and time passes only in sleeps and advance().
+struct SpaceFixture {
+    using Tree = test_stores::SharedTree;
+    static constexpr int keys = 4000; // about 900 KB
+    static constexpr Tree::Options options{.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB},
+                                           .table = {.file_bytes_max = 16_KiB, .level_bytes_base = 256_KiB}};
+
+    // Starts with every `step`th key in a single run.
+    explicit SpaceFixture(int step = 1) {
+        store.put(key(0), "").value();
+        store.flush().value();
+        flush_every(step);
+        store.compact().value();
+        world.run_pending();
+    }
+
+    static std::string key(int number) { return std::to_string(100'000 + number); }
+
+    void flush_every(int step, int first = 0, char letter = 'v') {
+        for (int number = first; number < keys; number += step)
+            store.put(key(number), std::string(200, letter)).value();
+        store.flush().value();
+    }
+
+    MemoryWorld world{};
+    Tree store = Tree::open("store", options, world.environment()).value();
+};
+
+bool is_table_write(const Call& call) {
+    return call.kind == CallKind::write && !call.done && call.path.find("table-") != std::string::npos;
+}
+
+} // namespace
+
+TEST_CASE("overwrites beyond the space goal are merged at once and fewer only after writes have paused") {
+    SpaceFixture fixture;
+    auto& world = fixture.world;
+    auto& store = fixture.store;
+    fixture.flush_every(3);
+    world.run_pending();
+    CHECK(store.stats().runs == 1);
+
+    fixture.flush_every(8);
+    world.run_pending();
+    for (int second = 0; second < 3; ++second) {
+        store.put("busy", "").value();
+        world.clock().advance(1s);
+        world.run_pending();
+        CHECK(store.stats().runs == 2);
+    }
+    world.clock().advance(1s);
+    world.run_pending();
+    CHECK(store.stats().runs == 1);
+    world.clock().advance(1h);
+    CHECK(world.run_pending() == 0); // the worker has stopped ticking
+}
+
+TEST_CASE("writers are throttled only while the space goal is exceeded") {
+    SpaceFixture fixture;
+    const auto delay_of_a_put = [&] {
+        const auto before = fixture.world.clock().monotonic_time();
+        fixture.store.put("large", std::string(64_KiB, 'v')).value();
+        return fixture.world.clock().monotonic_time() - before;
+    };
+    fixture.flush_every(2);
+    std::chrono::microseconds delay{};
+    bool first = true;
+    fixture.world.on_call([&](const Call& call) {
+        if (is_table_write(call) && std::exchange(first, false)) delay = delay_of_a_put();
+    });
+    fixture.world.run_pending();
+    fixture.world.on_call({});
+    CHECK(delay > 0ms);
+    CHECK(delay <= 20ms);
+    CHECK(delay_of_a_put() == 0ms);
+}
+
+TEST_CASE("writers slow down in short sleeps before the memtables are full") {
+    MemoryWorld world;
+    auto store = SpaceFixture::Tree::open("store", {.memtable = {.bytes_max = 8_MiB}}, world.environment()).value();
+    const std::string value(64_KiB, 'v');
+    const auto start = world.clock().monotonic_time();
+    for (int number = 0; world.clock().monotonic_time() - start < 40ms; ++number) {
+        const auto before = world.clock().monotonic_time();
+        store.put(SpaceFixture::key(number), value).value();
+        const auto delay = world.clock().monotonic_time() - before;
+        REQUIRE(delay <= (store.stats().frozen_memtables < 2 ? 0ms : 20ms));
+        REQUIRE(store.stats().flushes == 0); // a stalled writer would have run the flush
+    }
+}
+
+TEST_CASE("compact() needs free space for only a few files") {
+    SpaceFixture fixture;
+    for (int number = 0; number < SpaceFixture::keys; number += 2) fixture.store.erase(fixture.key(number)).value();
+    fixture.store.flush().value();
+    fixture.world.set_capacity(fixture.world.used_bytes() + 64_KiB);
+    REQUIRE(fixture.store.compact().has_value());
+    CHECK(fixture.store.stats().table_entries == SpaceFixture::keys / 2);
+}
+
+TEST_CASE("a merge of new keys that runs out of space gives all of its space back") {
+    for (const int step : {2, 8}) { // the run would grow by a half or an eighth of the keys
+        SpaceFixture fixture(2);
+        fixture.flush_every(step, 1);
+        const std::uint64_t bytes = fixture.store.stats().table_bytes;
+        fixture.world.set_capacity(fixture.world.used_bytes() + 100_KiB);
+        for (int attempt = 0; attempt < 2; ++attempt) {
+            const Result<void> compacted = fixture.store.compact();
+            REQUIRE(!compacted.has_value());
+            CHECK(compacted.error() == Errc::full);
+            CHECK(fixture.store.stats().table_bytes == bytes);
+        }
+        fixture.store.close().value();
+        auto store = SpaceFixture::Tree::open("store", SpaceFixture::options, fixture.world.environment()).value();
+        CHECK(store.put("new", "value").has_value());
+    }
+}
+
+TEST_CASE("a failed merge for space neither throttles writers nor starves other compactions") {
+    SpaceFixture fixture;
+    auto& world = fixture.world;
+    auto& store = fixture.store;
+    fixture.flush_every(2);
+    world.set_capacity(world.used_bytes() + 8_KiB);
+    world.run_pending();
+    REQUIRE(store.stats().last_error != "");
+    world.set_capacity(memory::unlimited);
+    store.flush().value(); // wakes the worker
+    world.run_pending();
+    CHECK(store.stats().runs == 2);
+    store.put("large", std::string(64_KiB, 'v')).value();
+    CHECK(store.stats().stalls == 0);
+    for (int flush = 0; flush < 3; ++flush) fixture.flush_every(100);
+    world.run_pending(); // level 0 is compacted, and then the merge is retried
+    CHECK(store.stats().runs == 1);
+}
+
+TEST_CASE("a compaction that keeps failing is not retried by the idle timer") {
+    SpaceFixture fixture;
+    fixture.flush_every(8);
+    fixture.world.run_pending();
+    for (int flush = 0; flush < 3; ++flush) fixture.flush_every(100);
+    fixture.world.set_capacity(fixture.world.used_bytes());
+    fixture.world.run_pending();
+    REQUIRE(fixture.store.stats().last_error != "");
+    fixture.world.clock().advance(1h);
+    CHECK(fixture.world.run_pending() == 0);
+}
+
+TEST_CASE("compact() resumes a rewrite of a single run that failed partway") {
+    SpaceFixture fixture;
+    auto& world = fixture.world;
+    auto& store = fixture.store;
+    {
+        const auto snapshot = store.snapshot();
+        fixture.flush_every(1, 0, 'w');
+        store.compact().value();
+        world.run_pending();
+        store.compact().value();
+    }
+    REQUIRE(store.stats().runs == 1);
+    int writes = 0;
+    world.on_call([&](const Call& call) {
+        if (is_table_write(call) && ++writes == 10) world.set_capacity(world.used_bytes());
+    });
+    REQUIRE(!store.compact().has_value());
+    world.on_call({});
+    world.set_capacity(memory::unlimited);
+    CHECK(store.stats().table_entries < 2 * SpaceFixture::keys);
+    store.compact().value();
+    CHECK(store.stats().table_entries == SpaceFixture::keys);
+}
+
+TEST_CASE("open() compacts an overdue level 0 without rewriting the whole store") {
+    SpaceFixture fixture;
+    const std::uint64_t files = fixture.store.stats().tables;
+    for (int run = 0; run < 13; ++run) fixture.flush_every(39, run);
+    const auto killed = fixture.world.kill();
+    const std::uint64_t created = killed->calls(CallKind::create);
+    const auto store = SpaceFixture::Tree::open("store", SpaceFixture::options, killed->environment()).value();
+    CHECK(store.stats().runs == 2);
+    CHECK(killed->calls(CallKind::create) - created < files / 2);
+}
