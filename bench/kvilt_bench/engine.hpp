@@ -105,6 +105,11 @@ public:
     virtual void wait_until_idle() = 0;
     // Brings the store into its best state for reads, if the engine has a call for that.
     virtual void compact() { wait_until_idle(); }
+
+    // The cheapest way to read a single key from a store that was just opened.
+    virtual bool get_once(Bytes key, std::string& value) { return session()->get(key, value); }
+    // The size of the block cache as the engine reports it, or 0 if it has none.
+    virtual std::size_t reported_cache_bytes() { return 0; }
 };
 
 // What a store is opened for. Some engines have stores of their own for each.
@@ -115,7 +120,9 @@ struct EngineOptions {
     std::size_t entries = 0; // expected number of entries; some engines size a table or a map by it
     std::size_t value_bytes = 0;
     std::size_t memory_bytes_max = 0; // 0: more memory than the data need
+    std::size_t cache_bytes_max = 0;  // overrides the size of the block cache, which then also holds filters
     bool compressed = false;
+    bool zstd = false; // takes precedence over `compressed`
     Purpose purpose = Purpose::keys;
 };
 
@@ -134,6 +141,7 @@ struct Description {
     bool rows = false;
     bool expiry = false;
     bool loads = false;
+    bool durable = true;  // whether the store can be reopened
     bool by_name = false; // measured only if the user names it
 };
 

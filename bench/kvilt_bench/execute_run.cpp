@@ -49,16 +49,6 @@ double peak_memory_bytes() { return number_in("/proc/self/status", "VmHWM:") * 1
 
 void reset_peak_memory() { std::ofstream("/proc/self/clear_refs") << "5\n"; }
 
-double bytes_on_disk(const std::string& directory) {
-    double bytes = 0;
-    std::error_code ignored; // background work may remove a file at the same time
-    for (const auto& file : std::filesystem::recursive_directory_iterator(directory, ignored)) {
-        struct stat found{};
-        if (::stat(file.path().c_str(), &found) == 0) bytes += static_cast<double>(found.st_blocks) * 512;
-    }
-    return bytes;
-}
-
 // Syncs all files first, so that earlier dirty pages are neither counted nor written during the measurement.
 void sync_files(const std::string& directory) {
     for (const auto& file : std::filesystem::recursive_directory_iterator(directory)) {
@@ -94,7 +84,7 @@ void run_one(MeasuredStore& store, const Workload& workload) {
     if (workload.is(Trait::writes)) {
         const Stopwatch watch;
         store.engine().wait_until_idle();
-        first.settle_seconds = watch.seconds();
+        first.settle_seconds += watch.seconds();
         first.written_bytes = bytes_written() - before;
         first.disk_bytes = idle_bytes_on_disk(store.directory());
         if (first.live_bytes == 0) first.live_bytes = static_cast<double>(store.keys) * store.entry_bytes();
@@ -108,6 +98,16 @@ void run_one(MeasuredStore& store, const Workload& workload) {
 }
 
 } // namespace
+
+double bytes_on_disk(const std::string& directory) {
+    double bytes = 0;
+    std::error_code ignored; // background work may remove a file at the same time
+    for (const auto& file : std::filesystem::recursive_directory_iterator(directory, ignored)) {
+        struct stat found{};
+        if (::stat(file.path().c_str(), &found) == 0) bytes += static_cast<double>(found.st_blocks) * 512;
+    }
+    return bytes;
+}
 
 std::string to_line(const Measurements& figures) {
     std::ostringstream line;

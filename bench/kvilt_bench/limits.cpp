@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <cstring>
 #include <fcntl.h>
+#include <future>
 #include <iomanip>
 #include <numeric>
 #include <random>
@@ -242,6 +243,37 @@ void measure_sync(Limits& limits, const std::string& directory, const std::vecto
     limits.sync_132_bytes_ns = median(std::move(all));
 }
 
+double direct_reads_per_second(const File& file, std::size_t bytes, unsigned threads, std::size_t each) {
+    const Mapping pages = Mapping::memory(threads * 4_KiB);
+    const double spent = nanoseconds([&] {
+        std::vector<std::future<void>> readers;
+        for (unsigned thread = 0; thread < threads; ++thread)
+            readers.push_back(std::async(std::launch::async, [&, thread] {
+                for (std::size_t n = 0; n < each; ++n) {
+                    const std::size_t page = kvilt::mix(threads + thread, n) % (bytes / 4_KiB);
+                    file.read_at(page * 4_KiB, pages.data() + thread * 4_KiB, 4_KiB);
+                }
+            }));
+        for (std::future<void>& reader : readers) reader.get();
+    });
+    return static_cast<double>(threads * each) / spent * 1e9;
+}
+
+void measure_device(Limits& limits, const std::string& directory) {
+    constexpr std::size_t bytes = 1024_MiB;
+    const File file(directory);
+    if (::fcntl(file.handle(), F_SETFL, O_DIRECT) != 0) return;
+    const Mapping chunk = Mapping::memory(2_MiB);
+    std::memset(chunk.data(), 'x', chunk.size());
+    const double writing = nanoseconds([&] {
+        for (std::size_t at = 0; at < bytes; at += chunk.size()) file.write(chunk.data(), chunk.size());
+        file.sync();
+    });
+    limits.device_write_bytes_per_s = bytes / writing * 1e9;
+    limits.device_reads_per_s_1 = direct_reads_per_second(file, bytes, 1, 20'000);
+    limits.device_reads_per_s_32 = direct_reads_per_second(file, bytes, 32, 3000);
+}
+
 } // namespace
 
 Limits measure_limits(const std::string& directory) {
@@ -252,6 +284,7 @@ Limits measure_limits(const std::string& directory) {
     measure_mapped(limits, directory, bytes.data());
     measure_touch(limits, directory, bytes);
     measure_calls(limits, directory, bytes);
+    measure_device(limits, directory);
     return limits;
 }
 
@@ -260,7 +293,7 @@ std::string to_text(const Limits& limits) {
     text << std::fixed << std::setprecision(1);
     Limits::for_each(limits, [&](const std::string& name, double number) {
         const bool bandwidth = name.ends_with("_bytes_per_s");
-        text << std::left << std::setw(24) << name << std::right << std::setw(12) << (bandwidth ? number / 1e9 : number)
+        text << std::left << std::setw(26) << name << std::right << std::setw(12) << (bandwidth ? number / 1e9 : number)
              << (bandwidth ? " GB" : "") << '\n';
     });
     return text.str();

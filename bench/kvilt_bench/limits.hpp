@@ -18,6 +18,10 @@ struct Limits {
     double write_64_kib_ns = 0;
     double pread_4_kib_ns = 0;    // at random, from the page cache
     double sync_132_bytes_ns = 0; // pwrite and fdatasync within a file that was written before
+    // The device itself, with direct I/O. These are 0 if the file system does not support that.
+    double device_write_bytes_per_s = 0; // sequential writes of 2 MiB
+    double device_reads_per_s_1 = 0;     // random reads of 4 KiB, at queue depth 1
+    double device_reads_per_s_32 = 0;    // the same with 32 threads
 
     // Calls visit(name, number) for each figure.
     template <class Self, class Visitor>
@@ -33,10 +37,13 @@ struct Limits {
         visit("write_64_kib_ns", self.write_64_kib_ns);
         visit("pread_4_kib_ns", self.pread_4_kib_ns);
         visit("sync_132_bytes_ns", self.sync_132_bytes_ns);
+        visit("device_write_bytes_per_s", self.device_write_bytes_per_s);
+        visit("device_reads_per_s_1", self.device_reads_per_s_1);
+        visit("device_reads_per_s_32", self.device_reads_per_s_32);
     }
 };
 
-// Takes some seconds, 512 MiB of memory and 256 MiB of the directory's disk, and frees them at the end. Errors throw.
+// Takes some seconds, 512 MiB of memory and 1 GiB of the directory's disk, and frees them at the end. Errors throw.
 Limits measure_limits(const std::string& directory);
 
 // Returns one line for each limit.

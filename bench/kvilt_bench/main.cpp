@@ -14,6 +14,8 @@ namespace {
 
 using namespace bench;
 
+constexpr std::string_view baseline_suffix = "@baseline";
+
 // The workloads that run in one process, in order, for the engines that support them.
 struct Sequence {
     std::vector<const Workload*> asked{};
@@ -27,8 +29,9 @@ struct Sequence {
         return names;
     }
     bool shows(const Measurements& row) const {
-        return std::ranges::any_of(asked,
-                                   [&](const Workload* workload) { return row.workload.starts_with(workload->name); });
+        return std::ranges::any_of(asked, [&](const Workload* workload) {
+            return row.workload == workload->name || row.workload == workload->name + std::string(writer_suffix);
+        });
     }
 };
 
@@ -59,6 +62,18 @@ const Candidate* named(const std::vector<Candidate>& candidates, const std::stri
 const Candidate& named_in(const char* option, const std::vector<Candidate>& candidates, const std::string& name) {
     if (const Candidate* const engine = named(candidates, name)) return *engine;
     throw Usage(option + (": unknown engine \"" + name) + "\"; --list shows the engines that CMake has found");
+}
+
+// Adds a copy of each of kvilt's compositions that runs in the program named by --baseline.
+void add_baselines(std::vector<Candidate>& candidates, const std::string& program) {
+    if (::access(program.c_str(), X_OK) != 0) throw Usage("--baseline: \"" + program + "\" is not a program");
+    for (Candidate copy : std::vector(candidates)) {
+        if (!copy.description.ours) continue;
+        copy.description.name += baseline_suffix;
+        copy.description.version = "kvilt (baseline)";
+        copy.description.by_name = true;
+        candidates.push_back(std::move(copy));
+    }
 }
 
 std::vector<const Candidate*> chosen(const std::vector<Candidate>& candidates, const Options& options) {
@@ -103,6 +118,10 @@ void run(const Candidate& candidate, const Sequence& sequence, Options options, 
          const Progress& progress) {
     const Description& engine = candidate.description;
     options.run_engine = engine.name;
+    if (engine.name.ends_with(baseline_suffix)) {
+        options.run_engine.resize(engine.name.size() - baseline_suffix.size());
+        options.run_program = options.baseline;
+    }
     options.run_workloads = sequence.for_engine(engine);
     if (options.run_workloads.empty()) return;
     const RunOutcome outcome =
@@ -186,7 +205,8 @@ int main(int count, char** arguments) {
         const std::vector<std::string> words(arguments + 1, arguments + count);
         const Options options = parse(words);
         if (options.help) return std::fputs(help().c_str(), stdout) < 0;
-        const std::vector<Candidate> all = candidates();
+        std::vector<Candidate> all = candidates();
+        if (!options.baseline.empty()) add_baselines(all, options.baseline);
         if (options.list) return std::fputs(list(all).c_str(), stdout) < 0;
         if (!options.run_engine.empty()) {
             execute_run(*named(all, options.run_engine), options);

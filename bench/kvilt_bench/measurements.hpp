@@ -23,8 +23,11 @@ struct Measurements {
     double disk_bytes = 0;    // disk space of the directory when the store was idle
     double live_bytes = 0;    // bytes of all keys and values that exist
     double peak_memory_bytes = 0;
-    double device_reads = 0; // read requests that the device completed, including those of other processes
-    double read_bytes = 0;   // bytes that this process read from the device
+    double peak_disk_bytes = 0; // sampled ten times per second, during sustained workloads only
+    double heap_bytes = 0;      // growth of the heap since just before the store was opened
+    double cache_bytes = 0;     // as reported by the engine
+    double device_reads = 0;    // read requests that the device completed, including those of other processes
+    double read_bytes = 0;      // bytes that this process read from the device
 
     double rate() const { return seconds > 0 ? operations / seconds : 0; }
 
@@ -50,6 +53,9 @@ struct Measurements {
         visit("disk_bytes", self.disk_bytes);
         visit("live_bytes", self.live_bytes);
         visit("peak_memory_bytes", self.peak_memory_bytes);
+        visit("peak_disk_bytes", self.peak_disk_bytes);
+        visit("heap_bytes", self.heap_bytes);
+        visit("cache_bytes", self.cache_bytes);
         visit("device_reads", self.device_reads);
         visit("read_bytes", self.read_bytes);
     }

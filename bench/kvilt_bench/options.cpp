@@ -21,10 +21,14 @@ figures are medians over the rounds.
   --value-bytes N         at least 8 (100); keys have 16 bytes, all digits
   --operations N          of reads, transactions and YCSB (as many as entries, at most a million); scans do a tenth
   --synced N              number of puts of fillsync (1000)
+  --seconds N             duration of sustained workloads (60)
   --rounds N              (3)
+  --baseline PROGRAM      a build of this program with another version of kvilt; "kvilt-lsm@baseline" in --engines
+                          then runs that version, and likewise for the other compositions
   --once A,B              run these engines only one round, because they would take most of the time
   --directory DIRECTORY   where stores are created and removed (the directory for temporary files)
   --compressed            use half-compressible values; engines compress with lz4, or with what they have
+  --zstd                  kvilt-lsm and RocksDB compress with Zstandard
   --memory-bytes-max N    limit for an engine's caches and buffers; with --memory-group also for the kernel's cache
   --memory-group PATH     a control group in which the engines run, limited to that many bytes: for data beyond memory
   --fill-in-memory        lift the limit of --memory-group while a store is filled, which can take hours otherwise
@@ -99,6 +103,7 @@ const std::map<std::string, Number> numbers{
     {"--value-bytes", {&Options::value_bytes, 8, 1 << 20}},
     {"--operations", {&Options::operations, 1, billion}},
     {"--synced", {&Options::synced, 1, billion}},
+    {"--seconds", {&Options::seconds, 1, 1'000'000}},
     {"--rounds", {&Options::rounds, 1, 1000}},
     {"--latency-every", {&Options::latency_every, 1, 1'000'000}},
     {"--memory-bytes-max", {&Options::memory_bytes_max, 16 << 20, std::size_t{1} << 50}},
@@ -106,6 +111,7 @@ const std::map<std::string, Number> numbers{
 };
 const std::map<std::string, std::string Options::*> texts{
     {"--memory-group", &Options::memory_group},
+    {"--baseline", &Options::baseline},
     {"--directory", &Options::directory},
     {"--csv", &Options::csv},
     {"--json", &Options::json},
@@ -119,6 +125,7 @@ const std::map<std::string, std::vector<std::string> Options::*> lists{
     {"--run-workloads", &Options::run_workloads},
 };
 const std::map<std::string, bool Options::*> flags{{"--compressed", &Options::compressed},
+                                                   {"--zstd", &Options::zstd},
                                                    {"--fill-in-memory", &Options::fill_in_memory},
                                                    {"--without-limits", &Options::without_limits},
                                                    {"--list", &Options::list},

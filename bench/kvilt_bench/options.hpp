@@ -18,21 +18,25 @@ struct Options {
     std::size_t value_bytes = 100;
     std::size_t operations = 0; // for reads and YCSB; 0 means as many as entries, but at most a million
     std::size_t synced = 1000;  // puts of fillsync
+    std::size_t seconds = 60;   // duration of sustained workloads
     std::size_t rounds = 3;
     std::size_t latency_every = 8;
     std::size_t memory_bytes_max = 0;
     std::size_t timeout_seconds = 3600; // limit for one run
     std::string memory_group{};
+    std::string baseline{}; // another build of this program
     std::string directory{};
     std::string csv{};
     std::string json{};
     bool compressed = false;
+    bool zstd = false;
     bool fill_in_memory = false;
     bool without_limits = false;
     bool list = false;
     bool help = false;
 
     // For the child process that executes one run in an empty directory. The program sets these when it starts itself.
+    std::string run_program = "/proc/self/exe";
     std::string run_engine{};
     std::string run_directory{};
     std::vector<std::string> run_workloads{};

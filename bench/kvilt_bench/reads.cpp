@@ -4,6 +4,9 @@
 #include <atomic>
 #include <latch>
 #include <thread>
+#ifdef __GLIBC__
+#include <malloc.h>
+#endif
 
 namespace bench::work {
 
@@ -16,8 +19,8 @@ bool right(const MeasuredStore& store, Bytes value, std::uint64_t number) {
                        : store.values.is(value, number, store.versions_max);
 }
 
-Measurements get_random(MeasuredStore& store, Session& session, std::uint64_t count) {
-    Random random(11);
+Measurements get_random(MeasuredStore& store, Session& session, std::uint64_t count, std::uint64_t seed = 11) {
+    Random random(seed);
     Key key;
     std::string value;
     return measured(count, store.options.latency_every, [&](std::uint64_t) {
@@ -50,6 +53,17 @@ std::vector<Measurements> get_many_random(MeasuredStore& store) {
     return {figures};
 }
 
+// Returns 0 if the C library cannot tell.
+double heap_bytes() {
+#ifdef __GLIBC__
+#if __GLIBC_PREREQ(2, 33)
+    const auto info = ::mallinfo2();
+    return static_cast<double>(info.uordblks + info.hblkhd);
+#endif
+#endif
+    return 0;
+}
+
 // Totals that a full scan must return.
 ScanTotals sum_of_all(const MeasuredStore& store) {
     ScanTotals sum;
@@ -75,6 +89,23 @@ std::vector<Measurements> walk(MeasuredStore& store, Direction direction) {
 std::vector<Measurements> readrandom(MeasuredStore& store) {
     const auto session = store.engine().session();
     return {get_random(store, *session, store.options.reads())};
+}
+
+std::vector<Measurements> read_again(MeasuredStore& store) {
+    const auto session = store.engine().session();
+    return {get_random(store, *session, store.options.reads(), 17)};
+}
+
+std::vector<Measurements> read_with_small_cache(MeasuredStore& store) {
+    store.close();
+    const double heap_before = heap_bytes();
+    store.open(Purpose::keys, 16 << 20);
+    Measurements figures = get_random(store, *store.engine().session(), store.options.reads(), 18);
+    figures.heap_bytes = heap_bytes() - heap_before;
+    figures.cache_bytes = static_cast<double>(store.engine().reported_cache_bytes());
+    store.close();
+    store.open();
+    return {figures};
 }
 
 std::vector<Measurements> readmissing(MeasuredStore& store) {

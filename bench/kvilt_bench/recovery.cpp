@@ -72,4 +72,16 @@ std::vector<Measurements> reopen(MeasuredStore& store) {
     return {figures};
 }
 
+std::vector<Measurements> open_get_close(MeasuredStore& store) {
+    std::string value;
+    store.close();
+    const Measurements figures = measured(200, 1, [&](std::uint64_t n) {
+        store.open();
+        store.expect(store.engine().get_once(Key(n).bytes(), value), "a key written before the close", n);
+        store.close();
+    });
+    store.open();
+    return {figures};
+}
+
 } // namespace bench::work

@@ -42,7 +42,9 @@ public:
         const std::string group = options.memory_group.empty() ? "" : options.memory_group + "/cgroup.procs";
         const pid_t parent = ::getpid();
         id_ = ::fork();
-        if (id_ == 0) execute_child(arguments.data(), ends[1], errors_path.c_str(), group.c_str(), parent);
+        if (id_ == 0)
+            execute_child(options.run_program.c_str(), arguments.data(), ends[1], errors_path.c_str(), group.c_str(),
+                          parent);
         ::close(ends[1]);
         output_ = ends[0];
         if (id_ < 0) throw std::runtime_error("cannot start a process");
@@ -89,8 +91,8 @@ public:
     }
 
 private:
-    [[noreturn]] static void execute_child(char** words, int output, const char* errors_path, const char* group,
-                                           pid_t parent) {
+    [[noreturn]] static void execute_child(const char* program, char** words, int output, const char* errors_path,
+                                           const char* group, pid_t parent) {
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (::getppid() != parent) ::_exit(1);
         const int errors = ::open(errors_path, O_WRONLY | O_CREAT | O_APPEND, 0644);
@@ -103,7 +105,7 @@ private:
                 ::_exit(1);
             }
         }
-        ::execv("/proc/self/exe", words);
+        ::execv(program, words);
         ::_exit(1);
     }
 

@@ -20,9 +20,16 @@ constexpr Workload all[] = {
     {"readseq", "reads all entries in order", 1, work::readseq, Trait::ordered},
     {"readreverse", "reads all entries from the last to the first", 1, work::readreverse, Trait::ordered},
     {"seekrandom", "seeks a random key and reads the 50 entries after it", 1, work::seekrandom, Trait::ordered},
+    {"readsmallcache", "reopens the store with a block cache of 16 MiB, gets keys at random and measures the heap", 1,
+     work::read_with_small_cache, Trait::durable | Trait::by_name},
     {"readwhilewriting", "readrandom, timed, while another thread overwrites at random", 1, work::readwhilewriting,
      Trait::writes | Trait::threads},
     {"overwrite", "puts all keys again, in another random order", 1, work::overwrite, Trait::writes},
+    {"overwrite2", "two threads put random keys, as many in total as there are entries", 1, work::overwrite_of_two,
+     Trait::writes | Trait::threads | Trait::by_name},
+    {"overwritesustained", "puts random keys for --seconds, and samples the disk space", 1, work::overwrite_sustained,
+     Trait::writes | Trait::by_name},
+    {"readagain", "readrandom with other keys, after the overwrites", 1, work::read_again, Trait::by_name},
     {"deleterandom", "removes all keys in random order", 1, work::deleterandom, Trait::writes},
     {"fillsync", "puts --synced random keys, each with a sync: it survives a power cut", 2, work::fillsync, {}},
     {"fillsync8", "the same with eight threads at once and four times as many puts", 3, work::fillsync_of_eight,
@@ -30,9 +37,11 @@ constexpr Workload all[] = {
     {"fillbatch100", "fillrandom in batches of 100", 4, work::fillbatch_of_100, Trait::writes},
     {"fillbatch1000", "fillrandom in batches of 1000", 5, work::fillbatch_of_1000, Trait::writes},
     {"reopen", "closes the store normally and opens it, 20 times; timed until the first get returns", 5, work::reopen,
-     Trait::by_name},
+     Trait::durable | Trait::by_name},
+    {"opengetclose", "opens the store, gets one key and closes it, 200 times", 5, work::open_get_close,
+     Trait::durable | Trait::by_name},
     {"recovery", "opens a store whose process was killed after puts of at most 24 MiB, until the first get returns", 6,
-     work::recovery, Trait::opens},
+     work::recovery, Trait::opens | Trait::durable},
     {"ycsb-load", "fillrandom, for the YCSB workloads that follow", 7, work::fillrandom, Trait::writes},
     {"ycsba", "50 % reads, 50 % updates, zipfian", 7, work::ycsb_a, Trait::writes},
     {"ycsbb", "95 % reads, 5 % updates, zipfian", 7, work::ycsb_b, Trait::writes},
@@ -61,6 +70,12 @@ constexpr Workload all[] = {
     {"loadseq", "fillseq by a bulk load: all entries appear at once", 13, work::load_in_order,
      Trait::writes | Trait::loads},
     {"loadrandom", "fillrandom by a bulk load", 14, work::load_at_random, Trait::writes | Trait::loads},
+    {"fillrandom8", "fillrandom with eight threads", 15, work::fillrandom_of_eight,
+     Trait::writes | Trait::threads | Trait::by_name},
+    {"fillurls", "puts generated URLs and compacts the store, to measure its size", 16, work::fill_urls,
+     Trait::writes | Trait::durable | Trait::by_name},
+    {"fillpaths", "the same with generated file paths", 17, work::fill_paths,
+     Trait::writes | Trait::durable | Trait::by_name},
 };
 
 } // namespace
@@ -76,12 +91,14 @@ MeasuredStore::MeasuredStore(const Candidate& candidate, const Options& chosen)
     : options(chosen), description(candidate.description), values(chosen.value_bytes, chosen.compressed),
       candidate_(candidate) {}
 
-void MeasuredStore::open(Purpose purpose) {
+void MeasuredStore::open(Purpose purpose, std::size_t cache_bytes_max) {
     engine_ = candidate_.open({.directory = directory(),
                                .entries = options.entries,
                                .value_bytes = options.value_bytes,
                                .memory_bytes_max = options.memory_bytes_max,
+                               .cache_bytes_max = cache_bytes_max,
                                .compressed = options.compressed,
+                               .zstd = options.zstd,
                                .purpose = purpose});
 }
 

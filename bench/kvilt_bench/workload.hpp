@@ -19,7 +19,7 @@ class MeasuredStore {
 public:
     MeasuredStore(const Candidate& candidate, const Options& options);
 
-    void open(Purpose purpose = Purpose::keys);
+    void open(Purpose purpose = Purpose::keys, std::size_t cache_bytes_max = 0);
     void close() { engine_.reset(); }
 
     const Options options;
@@ -57,6 +57,7 @@ enum class Trait : unsigned {
     rows = 64,         // needs an engine with typed rows
     expiry = 128,      // needs an engine whose values expire
     loads = 256,       // needs an engine with a bulk load
+    durable = 512,     // needs an engine that can be reopened
 };
 constexpr Trait operator|(Trait a, Trait b) {
     return static_cast<Trait>(static_cast<unsigned>(a) | static_cast<unsigned>(b));
@@ -76,13 +77,17 @@ struct Workload {
     bool suits(const Description& engine) const {
         return (engine.ordered || !is(Trait::ordered)) && (engine.threads || !is(Trait::threads)) &&
                (engine.transactions || !is(Trait::transactions)) && (engine.rows || !is(Trait::rows)) &&
-               (engine.expiry || !is(Trait::expiry)) && (engine.loads || !is(Trait::loads));
+               (engine.expiry || !is(Trait::expiry)) && (engine.loads || !is(Trait::loads)) &&
+               (engine.durable || !is(Trait::durable));
     }
     Purpose purpose() const {
         if (is(Trait::expiry)) return Purpose::expiry;
         return is(Trait::transactions | Trait::rows) ? Purpose::collections : Purpose::keys;
     }
 };
+
+// The disk space that the files under `directory` occupy.
+double bytes_on_disk(const std::string& directory);
 
 // Suffix for the row of a workload's writer thread.
 inline constexpr const char* writer_suffix = "-writes";
@@ -101,6 +106,14 @@ std::vector<Measurements> fillsync_of_eight(MeasuredStore&);
 std::vector<Measurements> fillbatch_of_100(MeasuredStore&);
 std::vector<Measurements> fillbatch_of_1000(MeasuredStore&);
 std::vector<Measurements> overwrite(MeasuredStore&);
+std::vector<Measurements> overwrite_of_two(MeasuredStore&);
+std::vector<Measurements> overwrite_sustained(MeasuredStore&);
+std::vector<Measurements> fillrandom_of_eight(MeasuredStore&);
+std::vector<Measurements> fill_urls(MeasuredStore&);
+std::vector<Measurements> fill_paths(MeasuredStore&);
+std::vector<Measurements> read_again(MeasuredStore&);
+std::vector<Measurements> read_with_small_cache(MeasuredStore&);
+std::vector<Measurements> open_get_close(MeasuredStore&);
 std::vector<Measurements> compact(MeasuredStore&);
 std::vector<Measurements> readrandom(MeasuredStore&);
 std::vector<Measurements> readmissing(MeasuredStore&);

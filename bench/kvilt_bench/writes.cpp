@@ -1,5 +1,6 @@
 // Workloads that write.
 #include "parallel.hpp"
+#include <functional>
 
 namespace bench::work {
 
@@ -23,19 +24,30 @@ Measurements put_all(MeasuredStore& store, Order order, std::uint64_t version) {
     return figures;
 }
 
-// Each thread takes every n-th number, so that its keys are spread over the whole range.
-Measurements put_synced(MeasuredStore& store, std::size_t threads, std::uint64_t each) {
+// Each thread takes every n-th number of a random permutation, so that its keys are spread over the whole range.
+Measurements fill_in_parallel(MeasuredStore& store, std::size_t threads, std::uint64_t each, bool synced) {
     const Permutation order(threads * each, fill_order);
-    Measurements figures = measured_in_parallel(threads, each, 1, [&](std::size_t thread) {
+    const std::uint64_t every = synced ? 1 : store.options.latency_every;
+    Measurements figures = measured_in_parallel(threads, each, every, [&](std::size_t thread) {
         return [&, thread, session = store.engine().session(), key = Key()](std::uint64_t n) mutable {
             const std::uint64_t number = order(n * threads + thread);
             key.set(number);
-            session->put_synced(key.bytes(), store.values.of(number, 0));
+            const Bytes value = store.values.of(number, 0);
+            synced ? session->put_synced(key.bytes(), value) : session->put(key.bytes(), value);
         };
     });
     figures.user_bytes = figures.operations * store.entry_bytes();
     store.keys = threads * each;
     return figures;
+}
+
+// Returns an operation that overwrites a random key. Each `seed` gives an independent stream of keys.
+auto random_overwriter(MeasuredStore& store, std::uint64_t seed) {
+    return [&store, session = store.engine().session(), random = Random(seed), key = Key()](std::uint64_t) mutable {
+        const std::uint64_t number = random.below(store.keys);
+        key.set(number);
+        session->put(key.bytes(), store.values.of(number, store.versions_max));
+    };
 }
 
 Measurements put_batches(MeasuredStore& store, std::size_t batch) {
@@ -105,10 +117,16 @@ std::vector<Measurements> fillrandom(MeasuredStore& store) {
     return {figures};
 }
 
-std::vector<Measurements> fillsync(MeasuredStore& store) { return {put_synced(store, 1, store.options.synced)}; }
+std::vector<Measurements> fillrandom_of_eight(MeasuredStore& store) {
+    return {fill_in_parallel(store, 8, store.options.entries / 8, false)};
+}
+
+std::vector<Measurements> fillsync(MeasuredStore& store) {
+    return {fill_in_parallel(store, 1, store.options.synced, true)};
+}
 
 std::vector<Measurements> fillsync_of_eight(MeasuredStore& store) {
-    return {put_synced(store, 8, (store.options.synced + 1) / 2)};
+    return {fill_in_parallel(store, 8, (store.options.synced + 1) / 2, true)};
 }
 
 std::vector<Measurements> fillbatch_of_100(MeasuredStore& store) { return {put_batches(store, 100)}; }
@@ -124,6 +142,44 @@ std::vector<Measurements> overwrite(MeasuredStore& store) {
     for (std::uint64_t number = 0; number < store.keys; number += 1 + store.keys / 1000)
         store.expect(session->get(Key(number).bytes(), value) && store.values.is(value, number, version),
                      "an overwritten key", number);
+    return {figures};
+}
+
+std::vector<Measurements> overwrite_of_two(MeasuredStore& store) {
+    ++store.versions_max;
+    store.mixed = true;
+    Measurements figures =
+        measured_in_parallel(2, store.keys / 2, store.options.latency_every,
+                             [&](std::size_t thread) { return random_overwriter(store, 40 + thread); });
+    figures.user_bytes = figures.operations * store.entry_bytes();
+    return {figures};
+}
+
+// The peak disk space includes the compactions that follow the last put.
+std::vector<Measurements> overwrite_sustained(MeasuredStore& store) {
+    constexpr std::uint64_t puts_per_clock_check = 64;
+    ++store.versions_max;
+    store.mixed = true;
+    Measurements figures;
+    std::jthread sampler([&](const std::stop_token& stop) {
+        for (; !stop.stop_requested(); std::this_thread::sleep_for(std::chrono::milliseconds(100)))
+            figures.peak_disk_bytes = std::max(figures.peak_disk_bytes, bytes_on_disk(store.directory()));
+    });
+    auto put = random_overwriter(store, 42);
+    Histogram latencies;
+    const TickLength tick;
+    for (const Stopwatch watch; figures.seconds < static_cast<double>(store.options.seconds);) {
+        timed(puts_per_clock_check, store.options.latency_every, latencies, std::ref(put));
+        figures.operations += puts_per_clock_check;
+        figures.seconds = watch.seconds();
+    }
+    figures.take(latencies, tick.nanoseconds());
+    figures.user_bytes = figures.operations * store.entry_bytes();
+    const Stopwatch settling;
+    store.engine().wait_until_idle();
+    figures.settle_seconds = settling.seconds();
+    sampler.request_stop();
+    sampler.join();
     return {figures};
 }
 

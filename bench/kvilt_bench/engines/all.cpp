@@ -9,6 +9,10 @@ std::vector<Candidate> candidates() {
     };
     add(kvilt_lsm_candidates());
     add(kvilt_bitcask_candidates());
+    add(kvilt_memory_candidates());
+#ifdef KVILT_BENCH_BOOST
+    add(boost_candidates());
+#endif
 #ifdef KVILT_BENCH_ROCKSDB
     add(rocksdb_candidates());
 #endif

@@ -70,6 +70,7 @@ public:
     KviltEngine(const EngineOptions& options, const typename Store::Options& tuned,
                 const kvilt::Environment& environment = kvilt::Environment::system())
         : store_(must(Store::open(options.directory, tuned, environment))) {}
+    KviltEngine() = default; // for stores in memory
     ~KviltEngine() override { (void)store_.close(); }
 
     std::unique_ptr<Session> session() override { return std::make_unique<KviltSession<Store>>(store_); }
@@ -85,6 +86,7 @@ public:
         }
     }
     void compact() override { must(store_.compact()); }
+    std::size_t reported_cache_bytes() override { return store_.stats().cache_bytes; }
 
 protected:
     Store& store() noexcept { return store_; }
@@ -121,6 +123,8 @@ std::unique_ptr<Engine> open_lsm_many(const EngineOptions&);
 std::unique_ptr<Engine> open_lsm_one(const EngineOptions&);
 std::unique_ptr<Engine> open_lsm_cached(const EngineOptions&);
 std::unique_ptr<Engine> open_lsm_lz4(const EngineOptions&);
+std::unique_ptr<Engine> open_lsm_zstd(const EngineOptions&);
+std::unique_ptr<Engine> open_lsm_map(const EngineOptions&);
 std::unique_ptr<Engine> open_lsm_collections(const EngineOptions&);
 std::unique_ptr<Engine> open_lsm_expiry(const EngineOptions&);
 

@@ -77,6 +77,49 @@ private:
     Orders orders_;
 };
 
+// The raw operations, made through a typed map.
+class KviltMapSession final : public Session {
+public:
+    explicit KviltMapSession(Shop& shop)
+        : shop_(shop), map_(must(kvilt::Map<std::string, std::string>::open(shop, "map"))) {}
+
+    void put(Bytes key, Bytes value) override { must(map_.put(key, value)); }
+    void put_synced(Bytes key, Bytes value) override { must(map_.put(key, value, {.sync = true})); }
+    void put_batch(std::span<const Entry> entries) override {
+        kvilt::Batch batch;
+        for (const Entry& entry : entries) must(batch.in(map_).put(entry.key, entry.value));
+        must(shop_.apply(batch));
+    }
+    void remove(Bytes key) override { must(map_.erase(key)); }
+
+    bool get(Bytes key, std::string& value) override {
+        std::optional<std::string> found = must(map_.get(key));
+        if (found) value = std::move(*found);
+        return found.has_value();
+    }
+
+    void scan(Bytes from, Direction direction, std::size_t count, ScanTotals& sum) override {
+        const auto add = [&](auto&& entries) {
+            for (const auto& [key, value] : entries) {
+                if (count-- == 0) return;
+                sum.add(key, value);
+            }
+        };
+        if (direction == Direction::forward) return add(map_.query().from(from));
+        from.empty() ? add(map_.query().reverse()) : add(map_.query().between(Bytes(), from).reverse());
+    }
+
+private:
+    Shop& shop_;
+    kvilt::Map<std::string, std::string, Shop> map_;
+};
+
+class KviltMap final : public KviltEngine<Shop> {
+public:
+    using KviltEngine<Shop>::KviltEngine;
+    std::unique_ptr<Session> session() override { return std::make_unique<KviltMapSession>(store()); }
+};
+
 class KviltCollections final : public KviltEngine<Shop> {
 public:
     using KviltEngine<Shop>::KviltEngine;
@@ -86,6 +129,8 @@ public:
 };
 
 } // namespace
+
+std::unique_ptr<Engine> open_lsm_map(const EngineOptions& options) { return open_kvilt<Shop, KviltMap>(options); }
 
 std::unique_ptr<Engine> open_lsm_collections(const EngineOptions& options) {
     return open_kvilt<Shop, KviltCollections>(options);

@@ -6,22 +6,24 @@ namespace bench {
 namespace {
 
 std::unique_ptr<Engine> open_compressed(const EngineOptions& options) {
-#ifdef KVILT_BENCH_LZ4
-    return open_lsm_lz4(options);
-#else
-    (void)options;
-    throw std::runtime_error("--compressed needs lz4 in kvilt: install liblz4-dev and configure again");
+#ifdef KVILT_BENCH_ZSTD
+    if (options.zstd) return open_lsm_zstd(options);
 #endif
+#ifdef KVILT_BENCH_LZ4
+    if (!options.zstd) return open_lsm_lz4(options);
+#endif
+    throw std::runtime_error(options.zstd ? "--zstd needs libzstd-dev: install it and configure again"
+                                          : "--compressed needs liblz4-dev: install it and configure again");
 }
 
 std::unique_ptr<Engine> open_many(const EngineOptions& options) {
     if (options.purpose == Purpose::collections) return open_lsm_collections(options);
     if (options.purpose == Purpose::expiry) return open_lsm_expiry(options);
-    return options.compressed ? open_compressed(options) : open_lsm_many(options);
+    return options.compressed || options.zstd ? open_compressed(options) : open_lsm_many(options);
 }
 
 std::unique_ptr<Engine> open_cached(const EngineOptions& options) {
-    return options.compressed ? open_compressed(options) : open_lsm_cached(options);
+    return options.compressed || options.zstd ? open_compressed(options) : open_lsm_cached(options);
 }
 
 } // namespace
@@ -43,7 +45,10 @@ std::vector<Candidate> kvilt_lsm_candidates() {
                                                                           "cache larger than data, or half of memory"),
                      .open = open_cached};
     cached.description.by_name = true;
-    return {many, one, cached};
+    Candidate map{.description = kvilt_description("kvilt-map", "a Map<std::string, std::string> in kvilt-lsm"),
+                  .open = open_lsm_map};
+    map.description.by_name = true;
+    return {many, one, cached, map};
 }
 
 } // namespace bench

@@ -27,22 +27,28 @@ rocksdb::CompressionType compression() {
     throw std::runtime_error("this build of RocksDB cannot compress: build it with -DWITH_LZ4=ON");
 }
 
-rocksdb::Options tuned(const EngineOptions& wanted) {
+rocksdb::Options tuned(const EngineOptions& wanted, bool blob_files = false) {
     rocksdb::BlockBasedTableOptions table;
     table.block_cache = rocksdb::NewLRUCache(cache_bytes(wanted));
     table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
     table.data_block_index_type = rocksdb::BlockBasedTableOptions::kDataBlockBinaryAndHash;
     table.data_block_hash_table_util_ratio = 0.75;
     table.format_version = 5;
-    if (wanted.compressed) table.block_size = 16 << 10;
-    if (wanted.memory_bytes_max != 0) {
+    if (wanted.compressed || wanted.zstd) table.block_size = 16 << 10;
+    if (wanted.memory_bytes_max != 0 || wanted.cache_bytes_max != 0) {
         table.cache_index_and_filter_blocks = true;
         table.pin_l0_filter_and_index_blocks_in_cache = true;
+    }
+    if (wanted.cache_bytes_max != 0) { // a small cache cannot hold whole filters
+        table.index_type = rocksdb::BlockBasedTableOptions::kTwoLevelIndexSearch;
+        table.partition_filters = true;
     }
     rocksdb::Options options;
     options.create_if_missing = true;
     options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
     options.compression = wanted.compressed ? compression() : rocksdb::kNoCompression;
+    if (wanted.zstd) options.compression = rocksdb::kZSTD;
+    options.enable_blob_files = options.enable_blob_garbage_collection = blob_files;
     options.write_buffer_size = write_buffer_bytes(wanted);
     options.max_write_buffer_number = 3;
     options.level0_file_num_compaction_trigger = 4;
@@ -121,26 +127,26 @@ private:
 };
 
 template <class Db>
-void open_into(std::unique_ptr<Db>& db, const EngineOptions& options) {
-    if constexpr (requires { Db::Open(rocksdb::Options(), options.directory, &db); }) { // RocksDB 11
-        must(Db::Open(tuned(options), options.directory, &db));
+void open_into(std::unique_ptr<Db>& db, const std::string& directory, const rocksdb::Options& options) {
+    if constexpr (requires { Db::Open(options, directory, &db); }) { // RocksDB 11
+        must(Db::Open(options, directory, &db));
     } else {
         Db* opened = nullptr;
-        must(Db::Open(tuned(options), options.directory, &opened));
+        must(Db::Open(options, directory, &opened));
         db.reset(opened);
     }
 }
 
 class RocksDb final : public Engine {
 public:
-    explicit RocksDb(const EngineOptions& options) : directory_(options.directory) {
+    RocksDb(const EngineOptions& options, bool blob_files) : directory_(options.directory) {
         // Only then, because such a database keeps what it has flushed in memory, to find conflicts.
         if (options.purpose == Purpose::collections) {
             must(rocksdb::OptimisticTransactionDB::Open(tuned(options), options.directory, &transactions_));
             db_.reset(transactions_);
             return;
         }
-        open_into(db_, options);
+        open_into(db_, options.directory, tuned(options, blob_files));
     }
 
     std::unique_ptr<Session> session() override { return std::make_unique<RocksDbSession>(*db_); }
@@ -153,6 +159,10 @@ public:
             std::this_thread::sleep_for(std::chrono::milliseconds(50));
     }
     void compact() override { must(db_->CompactRange({}, nullptr, nullptr)); }
+    std::size_t reported_cache_bytes() override {
+        std::uint64_t bytes = 0;
+        return db_->GetIntProperty(rocksdb::DB::Properties::kBlockCacheUsage, &bytes) ? bytes : 0;
+    }
 
 private:
     bool busy() const {
@@ -187,10 +197,13 @@ std::vector<Candidate> rocksdb_candidates() {
     description.warning = "this library of RocksDB was built with assertions, which make it slower: name another build "
                           "with -DKVILT_BENCH_ROCKSDB_ROOT=DIRECTORY";
 #endif
-    return {
-        {.description = std::move(description), .open = [](const EngineOptions& options) -> std::unique_ptr<Engine> {
-             return std::make_unique<RocksDb>(options);
-         }}};
+    Description blob = description;
+    blob.name = "rocksdb-blob";
+    blob.settings = "the same with BlobDB: all values in blob files, with garbage collection";
+    blob.transactions = blob.loads = false;
+    blob.by_name = true;
+    return {{description, [](const EngineOptions& options) { return std::make_unique<RocksDb>(options, false); }},
+            {blob, [](const EngineOptions& options) { return std::make_unique<RocksDb>(options, true); }}};
 }
 
 } // namespace bench

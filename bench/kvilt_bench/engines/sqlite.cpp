@@ -116,6 +116,15 @@ public:
         connection_.run("VACUUM");
         wait_until_idle();
     }
+    bool get_once(Bytes key, std::string& value) override {
+        Statement get(connection_, "SELECT value FROM data WHERE key = ?1");
+        bool found = false;
+        get.bind(1, key).run([&] {
+            value.assign(get.column(0));
+            found = true;
+        });
+        return found;
+    }
 
 private:
     EngineOptions options_;
