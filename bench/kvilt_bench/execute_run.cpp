@@ -86,7 +86,7 @@ void run_one(MeasuredStore& store, const Workload& workload) {
         store.engine().wait_until_idle();
         first.settle_seconds += watch.seconds();
         first.written_bytes = bytes_written() - before;
-        first.disk_bytes = idle_bytes_on_disk(store.directory());
+        if (first.disk_bytes == 0) first.disk_bytes = idle_bytes_on_disk(store.directory());
         if (first.live_bytes == 0) first.live_bytes = static_cast<double>(store.keys) * store.entry_bytes();
     }
     first.peak_memory_bytes = peak_memory_bytes();

@@ -85,10 +85,11 @@ Measurements fill_and_compact(MeasuredStore& store, std::string (*generate)(Rand
     return figures;
 }
 
-// Closing the store releases the log files that it keeps for reuse.
+// Measures the closed store, because an open one preallocates its log or manifest.
 std::vector<Measurements> fill_and_reopen(MeasuredStore& store, std::string (*generate)(Random&)) {
-    const Measurements figures = fill_and_compact(store, generate);
+    Measurements figures = fill_and_compact(store, generate);
     store.close();
+    figures.disk_bytes = bytes_on_disk(store.directory());
     store.open();
     return {figures};
 }

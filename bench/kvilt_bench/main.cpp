@@ -190,7 +190,7 @@ int compare(const std::vector<Candidate>& candidates, const Options& options, co
     }
     const Results results = run_all(engines, options);
     std::fputs(table(results).c_str(), stdout);
-    write(options.csv, csv(results, options, around));
+    write(options.csv, csv(results, options, around, limits));
     write(options.json, json(results, options, around, limits));
     const bool failed = std::ranges::any_of(results.all(), [](const Result& each) { return !each.failure.empty(); });
     return failed ? EXIT_FAILURE : EXIT_SUCCESS;

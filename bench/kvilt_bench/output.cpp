@@ -142,9 +142,16 @@ std::string table(const Results& results) {
     return text;
 }
 
-std::string csv(const Results& results, const Options& options, const RunDescription& describe_run) {
-    std::string text = "# " + describe_run.command + "\n# " + describe_run.machine + "\n# " + describe_run.date +
-                       "\nengine,version,ours,ordered,workload,entries,value_bytes,compressed,rounds,failure,best_peer";
+std::string csv(const Results& results, const Options& options, const RunDescription& describe_run,
+                const std::optional<Limits>& limits) {
+    std::string text = "# " + describe_run.command + "\n# " + describe_run.machine + "\n# " + describe_run.date;
+    if (limits) {
+        text += "\n#";
+        Limits::for_each(*limits, [&](const char* name, double number) {
+            text += std::string(" ") + name + printed("=%.0f", number);
+        });
+    }
+    text += "\nengine,version,ours,ordered,workload,entries,value_bytes,compressed,rounds,failure,best_peer";
     const Description nobody;
     derived({}, {.engine = &nobody}, [&](const char* name, double) { text += std::string(",") + name; });
     Measurements::for_each(Measurements{}, [&](const char* name, double) { text += std::string(",") + name; });

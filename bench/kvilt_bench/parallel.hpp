@@ -27,8 +27,8 @@ Measurements measured_in_parallel(std::size_t threads, std::uint64_t each, std::
             }
         });
     const TickLength tick;
+    const Stopwatch watch; // started first, because the threads may run before this one wakes up again
     begun.arrive_and_wait();
-    const Stopwatch watch;
     running.clear();
     Measurements figures{.operations = static_cast<double>(threads * each), .seconds = watch.seconds()};
     for (const std::exception_ptr& failure : failures)

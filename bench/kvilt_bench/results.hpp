@@ -51,7 +51,8 @@ struct RunDescription {
 RunDescription describe_run(const std::vector<std::string>& words);
 
 std::string table(const Results& results);
-std::string csv(const Results& results, const Options& options, const RunDescription& describe_run);
+std::string csv(const Results& results, const Options& options, const RunDescription& describe_run,
+                const std::optional<Limits>& limits);
 std::string json(const Results& results, const Options& options, const RunDescription& describe_run,
                  const std::optional<Limits>& limits);
 std::string list(const std::vector<Candidate>& candidates);
