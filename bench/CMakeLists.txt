@@ -3,7 +3,7 @@
 #                  --benchmark_format=json, because CSV requires every benchmark to have the same counters.
 #   kvilt_bench/   compares kvilt with the other embedded stores that are installed
 #   measure        runs kvilt_bench for every result in docs/benchmarks.md, and then runs `report`
-#   report         generates docs/benchmarks.md and its plots from the output of kvilt_bench
+#   report         regenerates the tables and charts of docs/benchmarks.md from docs/results/
 #   compile_time   measures how long the programs in compiled/ take to compile
 #   *.cpp          one executable per file
 # The test suite runs each benchmark at a small size as a smoke test. Run them by hand to get meaningful results.
@@ -43,19 +43,8 @@ add_test(NAME bench_backups COMMAND bench_backups 1000)
 add_test(NAME bench_moves COMMAND bench_moves 1000)
 add_test(NAME bench_gossip COMMAND bench_gossip 20 3 0.1)
 add_test(NAME bench_scale COMMAND bench_scale 1000)
-add_test(NAME bench_space COMMAND bench_space 10000)
 add_test(NAME bench_cache_budget COMMAND bench_cache_budget 1000)
 add_test(NAME bench_cache_traces COMMAND bench_cache_traces)
 set_tests_properties(bench_cache_traces bench_simple_kv bench_placement bench_ring_cost bench_two_threads bench_growth
-    bench_erase_range bench_backups bench_moves bench_gossip bench_scale bench_space bench_cache_budget PROPERTIES
+    bench_erase_range bench_backups bench_moves bench_gossip bench_scale bench_cache_budget PROPERTIES
                      LABELS bench TIMEOUT 120)
-
-find_package(Python3 QUIET COMPONENTS Interpreter)
-find_program(KVILT_GNUPLOT gnuplot)
-mark_as_advanced(KVILT_GNUPLOT)
-if(Python3_FOUND AND KVILT_GNUPLOT)
-    add_test(NAME bench_report COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/report_test.py)
-    set_tests_properties(bench_report PROPERTIES LABELS bench TIMEOUT 120)
-else()
-    message(STATUS "Skipping the test of bench/report: it needs python3 and gnuplot")
-endif()

@@ -1,5 +1,5 @@
 // Measures how many keys and bytes move when the nodes of a ring change, against those that must move, and what two
-// threads that use the ring meanwhile notice of it. See docs/benchmarks.md.
+// threads that use the ring meanwhile notice of it. See docs/design/scaling.md.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

@@ -1,5 +1,5 @@
 // Measures what replication costs compared with the engines below it: a put to three replicas against three single
-// puts, and a get from two replicas against two single gets, in random order. See docs/benchmarks.md.
+// puts, and a get from two replicas against two single gets, in random order. See docs/design/scaling.md.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

@@ -1,5 +1,5 @@
 // Measures what a second thread gains and costs: two shards that are written by one thread each, and a store that one
-// thread writes while another reads it. See docs/benchmarks.md.
+// thread writes while another reads it.
 #include <kvilt/kvilt.hpp>
 
 #include "measuring.hpp"

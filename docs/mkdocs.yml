@@ -66,8 +66,8 @@ nav:
       - index.md
       - Install: guides/install.md
       - Comparison: comparison.md
-      - Benchmark overview: plots/overview.md
-      - Full benchmarks: benchmarks.md
+      - Benchmarks: benchmarks.md
+      - Raw benchmark results: results/README.md
       - Changelog: CHANGELOG.md
       - Contributing: CONTRIBUTING.md
       - Security: SECURITY.md
@@ -91,6 +91,7 @@ nav:
           - Back up and restore: guides/backup.md
           - Monitoring: guides/monitoring.md
           - Disk space: guides/disk_space.md
+          - Performance tuning: guides/tuning.md
           - Moving data: guides/moving_data.md
           - Corruption and salvage: guides/salvage.md
       - Replication:
@@ -126,5 +127,6 @@ nav:
       - Backends: design/backend.md
       - Testing: design/testing.md
       - Scaling: design/scaling.md
+      - Compile time: design/compile_time.md
       - Decision records: decisions/
   - API: api/index.html

@@ -416,7 +416,8 @@ if(Python3_Interpreter_FOUND)
     add_test(NAME conanfile_syntax COMMAND Python3::Interpreter -c
         "compile(open('${CMAKE_SOURCE_DIR}/conanfile.py').read(), 'conanfile.py', 'exec')")
     add_test(NAME vcpkg_syntax COMMAND Python3::Interpreter -m json.tool ${CMAKE_SOURCE_DIR}/vcpkg.json)
-    set_tests_properties(conanfile_syntax vcpkg_syntax PROPERTIES LABELS house)
+    add_test(NAME benchmark_report COMMAND Python3::Interpreter -B ${CMAKE_SOURCE_DIR}/bench/report --check)
+    set_tests_properties(conanfile_syntax vcpkg_syntax benchmark_report PROPERTIES LABELS house)
 
     # Read the golden stores with an independent implementation that shares no code with kvilt.
     file(GLOB stores CONFIGURE_DEPENDS golden/*/*.txt)

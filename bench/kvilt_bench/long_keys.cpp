@@ -54,7 +54,7 @@ std::string url(Random& random) {
 std::string path(Random& random) {
     constexpr std::array extensions{".cpp", ".hpp", ".py", ".json", ".md"};
     const std::uint64_t project = skewed(random, 300);
-    std::string key = "/home/build/workspace/third_party/" + word(2 * project) + '-' + word(2 * project + 1) + '/';
+    std::string key = "/data/build/workspace/third_party/" + word(2 * project) + '-' + word(2 * project + 1) + '/';
     append_directories(key, random, project, 3 + random.below(5), 4);
     append_words(key, random, 1, 3, '_');
     return key += extensions[random.below(extensions.size())];

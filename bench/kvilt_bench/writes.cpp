@@ -177,6 +177,8 @@ std::vector<Measurements> overwrite_sustained(MeasuredStore& store) {
     figures.user_bytes = figures.operations * store.entry_bytes();
     const Stopwatch settling;
     store.engine().wait_until_idle();
+    std::this_thread::sleep_for(std::chrono::seconds(3)); // a store may compact further once writes have paused
+    store.engine().wait_until_idle();
     figures.settle_seconds = settling.seconds();
     sampler.request_stop();
     sampler.join();
