@@ -461,9 +461,7 @@ TEST_CASE("readers and writers continue during bulk loads and see each load atom
     std::atomic<std::uint64_t> torn = 0;
     std::uint64_t written = 0;
     std::thread writer([&] {
-        // Bounded, because a commit waits for as long as writers fill memtables faster than they are flushed.
-        for (; !done && written < 50'000; ++written)
-            store.put("w" + std::to_string(written % 500), std::to_string(written)).value();
+        for (; !done; ++written) store.put("w" + std::to_string(written % 500), std::to_string(written)).value();
     });
     std::thread reader([&] {
         std::string newest;

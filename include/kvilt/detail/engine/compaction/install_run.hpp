@@ -58,8 +58,13 @@ public:
             detail::UniqueLock writing(state_.writer);
             while (state_.current_view().frozen != 0) {
                 writing.unlock();
-                KVILT_TRY(engine_.maintenance().maintainer().flush_all());
+                [[maybe_unused]] std::uint64_t turn = 0;
+                // Without the gate, writers that outpace the flushes would keep this loop running forever.
+                if constexpr (P::Threads::many) turn = state_.gate.close(std::chrono::seconds(5));
+                auto flushed = engine_.maintenance().maintainer().flush_all();
                 writing.lock();
+                if constexpr (P::Threads::many) state_.gate.open(turn);
+                KVILT_TRY(std::move(flushed));
             }
             if (state_.published.load() >= run_.sequence_lowest()) return false;
             if (!absent_.empty() && !still_absent(seen)) return false;
