@@ -43,8 +43,5 @@ add_test(NAME bench_backups COMMAND bench_backups 1000)
 add_test(NAME bench_moves COMMAND bench_moves 1000)
 add_test(NAME bench_gossip COMMAND bench_gossip 20 3 0.1)
 add_test(NAME bench_scale COMMAND bench_scale 1000)
-add_test(NAME bench_cache_budget COMMAND bench_cache_budget 1000)
-add_test(NAME bench_cache_traces COMMAND bench_cache_traces)
-set_tests_properties(bench_cache_traces bench_simple_kv bench_placement bench_ring_cost bench_two_threads bench_growth
-    bench_erase_range bench_backups bench_moves bench_gossip bench_scale bench_cache_budget PROPERTIES
-                     LABELS bench TIMEOUT 120)
+set_tests_properties(bench_simple_kv bench_placement bench_ring_cost bench_two_threads bench_growth bench_erase_range
+    bench_backups bench_moves bench_gossip bench_scale PROPERTIES LABELS bench TIMEOUT 120)

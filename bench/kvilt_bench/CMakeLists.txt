@@ -1,5 +1,5 @@
 # Each engine's source files start with the engine's name. Engines that are not installed are skipped.
-file(GLOB sources CONFIGURE_DEPENDS *.cpp engines/all.cpp)
+file(GLOB sources CONFIGURE_DEPENDS *.cpp engines/all.cpp engines/reference_caches.cpp)
 add_library(kvilt_bench_harness OBJECT ${sources})
 target_link_libraries(kvilt_bench_harness PUBLIC kvilt::kvilt kvilt_warnings)
 
@@ -105,4 +105,7 @@ endif()
 
 add_test(NAME bench_kvilt_bench COMMAND kvilt_bench --entries 2000 --synced 16 --rounds 1
     --without-limits)
-set_tests_properties(bench_kvilt_bench PROPERTIES LABELS bench TIMEOUT 300)
+add_test(NAME bench_kvilt_bench_by_name COMMAND kvilt_bench --engines kvilt-lsm-cached,kvilt-cache,lru,s3-fifo
+    --workloads readsmallcache,readurls,scanurls,scanurlsreverse,cachetraces --entries 2000 --operations 10k --rounds 1
+    --without-limits)
+set_tests_properties(bench_kvilt_bench bench_kvilt_bench_by_name PROPERTIES LABELS bench TIMEOUT 300)

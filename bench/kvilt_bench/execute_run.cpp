@@ -97,6 +97,14 @@ void run_one(MeasuredStore& store, const Workload& workload) {
     std::fflush(stdout);
 }
 
+// A random fill that only prepares the store is batched for the peers, whose single puts would take minutes.
+Workload workload_to_run(const std::string& name, const Description& engine, const Options& options) {
+    Workload workload = *workload_named(name);
+    const bool shown = options.workloads.empty() || std::ranges::count(options.workloads, name) != 0;
+    if (workload.run == work::fillrandom && !shown && !engine.ours) workload.run = work::fill_unmeasured;
+    return workload;
+}
+
 } // namespace
 
 double bytes_on_disk(const std::string& directory) {
@@ -130,7 +138,7 @@ std::optional<Measurements> from_line(const std::string& line) {
 void execute_run(const Candidate& candidate, const Options& options) {
     MeasuredStore store(candidate, options);
     for (const std::string& name : options.run_workloads) {
-        const Workload& workload = *workload_named(name);
+        const Workload workload = workload_to_run(name, candidate.description, options);
         const bool fills = &name == &options.run_workloads.front();
         if (options.fill_in_memory && !options.memory_group.empty()) {
             sync_files(store.directory()); // the kernel cannot evict dirty pages

@@ -1,7 +1,7 @@
 // Workloads with long keys that share prefixes: generated URLs and file paths.
 #include "workload.hpp"
 #include <array>
-#include <set>
+#include <unordered_set>
 
 namespace bench::work {
 
@@ -60,28 +60,67 @@ std::string path(Random& random) {
     return key += extensions[random.below(extensions.size())];
 }
 
-// Each value begins with the entry's number, like a row id, and is padded with zeros.
-Measurements fill_and_compact(MeasuredStore& store, std::string (*generate)(Random&)) {
-    Random random(50);
-    std::set<std::string> distinct;
-    std::vector<Bytes> keys;
-    while (keys.size() < store.options.entries)
-        if (const auto [key, added] = distinct.insert(generate(random)); added) keys.emplace_back(*key);
-    std::string value(store.options.value_bytes, '\0');
-    const auto value_of = [&](std::uint64_t n) -> Bytes {
-        std::memcpy(value.data(), &n, sizeof n);
-        return value;
-    };
-    const auto session = store.engine().session();
-    Measurements figures = measured(keys.size(), store.options.latency_every,
-                                    [&](std::uint64_t n) { session->put(keys[n], value_of(n)); });
-    store.engine().compact();
-    std::string found;
-    for (std::uint64_t n = 0; n < keys.size(); ++n) {
-        store.expect(session->get(keys[n], found) && found == value_of(n), "a long key", n);
-        figures.live_bytes += static_cast<double>(keys[n].size() + value.size());
+// Distinct keys in random order. Each value begins with the entry's number, like a row id, and is padded with zeros.
+class LongEntries {
+public:
+    LongEntries(const Options& options, std::string (*generate)(Random&)) : value_(options.value_bytes, '\0') {
+        Random random(50);
+        std::unordered_set<std::string> distinct;
+        while (keys_.size() < options.entries)
+            if (const auto [key, added] = distinct.insert(generate(random)); added) keys_.push_back(*key);
     }
-    figures.user_bytes = figures.live_bytes;
+
+    std::uint64_t size() const { return keys_.size(); }
+    Bytes key(std::uint64_t n) const { return keys_[n]; }
+    // Valid until the next call.
+    Bytes value(std::uint64_t n) {
+        std::memcpy(value_.data(), &n, sizeof n);
+        return value_;
+    }
+    ScanTotals totals() {
+        ScanTotals sum;
+        for (std::uint64_t n = 0; n < size(); ++n) sum.add(key(n), value(n));
+        return sum;
+    }
+
+private:
+    std::vector<std::string> keys_{};
+    std::string value_;
+};
+
+Measurements get_in_turn(MeasuredStore& store, LongEntries& entries, std::uint64_t count) {
+    const auto session = store.engine().session();
+    std::string found;
+    return measured(count, store.options.latency_every, [&](std::uint64_t turn) {
+        const std::uint64_t n = turn % entries.size();
+        store.expect(session->get(entries.key(n), found) && found == entries.value(n), "a long key", n);
+    });
+}
+
+Measurements fill_and_compact(MeasuredStore& store, std::string (*generate)(Random&)) {
+    LongEntries entries(store.options, generate);
+    const auto session = store.engine().session();
+    Measurements figures = measured(entries.size(), store.options.latency_every,
+                                    [&](std::uint64_t n) { session->put(entries.key(n), entries.value(n)); });
+    store.engine().compact();
+    get_in_turn(store, entries, entries.size());
+    figures.user_bytes = figures.live_bytes = static_cast<double>(entries.totals().bytes);
+    return figures;
+}
+
+Measurements scan_repeatedly(MeasuredStore& store, Direction direction) {
+    constexpr std::uint64_t passes = 20; // a single pass takes only milliseconds
+    const ScanTotals expected = LongEntries(store.options, url).totals();
+    const auto session = store.engine().session();
+    const auto scan = [&](std::uint64_t pass) {
+        ScanTotals sum;
+        session->scan({}, direction, ~std::size_t{0}, sum);
+        store.expect(sum.entries == expected.entries && sum.bytes == expected.bytes && sum.tails == expected.tails,
+                     "a scan of long keys", pass);
+    };
+    scan(0); // warms the caches
+    Measurements figures = measured(passes, 1, scan);
+    figures.operations = static_cast<double>(passes * expected.entries);
     return figures;
 }
 
@@ -97,6 +136,18 @@ std::vector<Measurements> fill_and_reopen(MeasuredStore& store, std::string (*ge
 } // namespace
 
 std::vector<Measurements> fill_urls(MeasuredStore& store) { return fill_and_reopen(store, url); }
+
+std::vector<Measurements> read_urls(MeasuredStore& store) {
+    LongEntries entries(store.options, url);
+    get_in_turn(store, entries, entries.size()); // warms the caches
+    return {get_in_turn(store, entries, store.options.reads())};
+}
+
+std::vector<Measurements> scan_urls(MeasuredStore& store) { return {scan_repeatedly(store, Direction::forward)}; }
+
+std::vector<Measurements> scan_urls_in_reverse(MeasuredStore& store) {
+    return {scan_repeatedly(store, Direction::reverse)};
+}
 
 std::vector<Measurements> fill_paths(MeasuredStore& store) { return fill_and_reopen(store, path); }
 

@@ -28,6 +28,7 @@ struct Measurements {
     double cache_bytes = 0;     // as reported by the engine
     double device_reads = 0;    // read requests that the device completed, including those of other processes
     double read_bytes = 0;      // bytes that this process read from the device
+    double miss_ratio = 0;      // of a cache, from 0 to 1
 
     double rate() const { return seconds > 0 ? operations / seconds : 0; }
 
@@ -58,6 +59,7 @@ struct Measurements {
         visit("cache_bytes", self.cache_bytes);
         visit("device_reads", self.device_reads);
         visit("read_bytes", self.read_bytes);
+        visit("miss_ratio", self.miss_ratio);
     }
 };
 

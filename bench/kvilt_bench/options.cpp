@@ -30,8 +30,10 @@ figures are medians over the rounds.
   --compressed            use half-compressible values; engines compress with lz4, or with what they have
   --zstd                  kvilt-lsm and RocksDB compress with Zstandard
   --memory-bytes-max N    limit for an engine's caches and buffers; with --memory-group also for the kernel's cache
+  --cache-bytes-max N     size of an engine's block cache (more than the data); RocksDB then partitions its filters
   --memory-group PATH     a control group in which the engines run, limited to that many bytes: for data beyond memory
   --fill-in-memory        lift the limit of --memory-group while a store is filled, which can take hours otherwise
+  --traces FILE,FILE      traces for cachetraces, with one key per line (three generated ones of --operations requests)
   --latency-every N       time every Nth operation alone (8): see below
   --timeout-seconds N     end a run after this time and report it as failed (3600)
   --without-limits        do not measure the limits of the machine first, which takes some seconds and 512 MiB
@@ -40,8 +42,9 @@ figures are medians over the rounds.
   --help
 
 Workloads, in the order in which they run. The workloads of one group share a store, which the first of them fills. If
-you name only later ones, the first also runs, but is not shown. After each workload that is marked with *, the store
-finishes its flushes and its background work. That time is not counted, but the bytes that it writes are.
+you name only later ones, the first also runs, but is not shown; other stores than kvilt then get the same entries in
+batches, to save time. After each workload that is marked with *, the store finishes its flushes and its background
+work. That time is not counted, but the bytes that it writes are.
 
 )";
 
@@ -61,6 +64,7 @@ How to read the figures:
   written first.
 - "space" is the size of the blocks on disk, divided by the bytes of the entries in the store.
 - "memory" is the peak of the process (VmHWM). It includes mapped files, whose memory the kernel can take back.
+- "misses" is the geometric mean of the miss ratios of all traces at all cache sizes.
 )";
 
 std::vector<std::string> split(const std::string& text) {
@@ -107,6 +111,7 @@ const std::map<std::string, Number> numbers{
     {"--rounds", {&Options::rounds, 1, 1000}},
     {"--latency-every", {&Options::latency_every, 1, 1'000'000}},
     {"--memory-bytes-max", {&Options::memory_bytes_max, 16 << 20, std::size_t{1} << 50}},
+    {"--cache-bytes-max", {&Options::cache_bytes_max, 64 << 10, std::size_t{1} << 50}},
     {"--timeout-seconds", {&Options::timeout_seconds, 1, 1'000'000}},
 };
 const std::map<std::string, std::string Options::*> texts{
@@ -119,10 +124,8 @@ const std::map<std::string, std::string Options::*> texts{
     {"--run-directory", &Options::run_directory},
 };
 const std::map<std::string, std::vector<std::string> Options::*> lists{
-    {"--engines", &Options::engines},
-    {"--workloads", &Options::workloads},
-    {"--once", &Options::once},
-    {"--run-workloads", &Options::run_workloads},
+    {"--engines", &Options::engines}, {"--workloads", &Options::workloads},         {"--once", &Options::once},
+    {"--traces", &Options::traces},   {"--run-workloads", &Options::run_workloads},
 };
 const std::map<std::string, bool Options::*> flags{{"--compressed", &Options::compressed},
                                                    {"--zstd", &Options::zstd},

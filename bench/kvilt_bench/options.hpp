@@ -14,6 +14,7 @@ struct Options {
     std::vector<std::string> engines{};   // empty: all that need not be named
     std::vector<std::string> workloads{}; // empty: all that need not be named
     std::vector<std::string> once{};      // engines that run only one round
+    std::vector<std::string> traces{};    // files for the workload "cachetraces"; empty: generated traces
     std::size_t entries = 100'000;
     std::size_t value_bytes = 100;
     std::size_t operations = 0; // for reads and YCSB; 0 means as many as entries, but at most a million
@@ -22,6 +23,7 @@ struct Options {
     std::size_t rounds = 3;
     std::size_t latency_every = 8;
     std::size_t memory_bytes_max = 0;
+    std::size_t cache_bytes_max = 0;
     std::size_t timeout_seconds = 3600; // limit for one run
     std::string memory_group{};
     std::string baseline{}; // another build of this program

@@ -45,6 +45,10 @@ std::string row(const Results& results, const Result& result) {
         line += cell(times(result.rate(), results.best_peer(result)), 10);
         line += cell(result.engine->ordered ? times(result.rate(), results.rocksdb(result)) : "-", 9);
     }
+    if (middle.heap_bytes > 0)
+        line += printed("  heap %.2f MB", middle.heap_bytes / 1e6) +
+                printed(", reported %.2f MB", middle.cache_bytes / 1e6);
+    if (middle.miss_ratio > 0) line += printed("  misses %.2f %%", middle.miss_ratio * 100);
     return line + "\n";
 }
 

@@ -72,16 +72,20 @@ ScanTotals sum_of_all(const MeasuredStore& store) {
     return sum;
 }
 
+// A small store is scanned several times, because a single pass is too short to time.
 std::vector<Measurements> walk(MeasuredStore& store, Direction direction) {
+    const std::uint64_t passes = std::clamp<std::uint64_t>(5'000'000 / store.options.entries, 1, 10);
     const ScanTotals expected = sum_of_all(store);
     const auto session = store.engine().session();
-    ScanTotals sum;
-    const Measurements figures =
-        measured_once(static_cast<double>(store.keys), [&] { session->scan({}, direction, ~std::size_t{0}, sum); });
-    const bool tails = store.mixed || sum.tails == expected.tails;
-    store.expect(sum.entries == expected.entries && sum.bytes == expected.bytes && tails, "a scan of all entries",
-                 sum.entries);
-    return {figures};
+    return {measured_once(static_cast<double>(passes * store.keys), [&] {
+        for (std::uint64_t pass = 0; pass < passes; ++pass) {
+            ScanTotals sum;
+            session->scan({}, direction, ~std::size_t{0}, sum);
+            const bool tails = store.mixed || sum.tails == expected.tails;
+            store.expect(sum.entries == expected.entries && sum.bytes == expected.bytes && tails,
+                         "a scan of all entries", sum.entries);
+        }
+    })};
 }
 
 } // namespace
@@ -99,7 +103,7 @@ std::vector<Measurements> read_again(MeasuredStore& store) {
 std::vector<Measurements> read_with_small_cache(MeasuredStore& store) {
     store.close();
     const double heap_before = heap_bytes();
-    store.open(Purpose::keys, 16 << 20);
+    store.open(Purpose::keys, store.options.cache_bytes_max != 0 ? store.options.cache_bytes_max : 16 << 20);
     Measurements figures = get_random(store, *store.engine().session(), store.options.reads(), 18);
     figures.heap_bytes = heap_bytes() - heap_before;
     figures.cache_bytes = static_cast<double>(store.engine().reported_cache_bytes());

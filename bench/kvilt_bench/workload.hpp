@@ -19,6 +19,7 @@ class MeasuredStore {
 public:
     MeasuredStore(const Candidate& candidate, const Options& options);
 
+    // A `cache_bytes_max` of 0 stands for the size in the options.
     void open(Purpose purpose = Purpose::keys, std::size_t cache_bytes_max = 0);
     void close() { engine_.reset(); }
 
@@ -58,6 +59,7 @@ enum class Trait : unsigned {
     expiry = 128,      // needs an engine whose values expire
     loads = 256,       // needs an engine with a bulk load
     durable = 512,     // needs an engine that can be reopened
+    in_memory = 1024,  // needs an engine that is empty whenever it is opened
 };
 constexpr Trait operator|(Trait a, Trait b) {
     return static_cast<Trait>(static_cast<unsigned>(a) | static_cast<unsigned>(b));
@@ -78,7 +80,7 @@ struct Workload {
         return (engine.ordered || !is(Trait::ordered)) && (engine.threads || !is(Trait::threads)) &&
                (engine.transactions || !is(Trait::transactions)) && (engine.rows || !is(Trait::rows)) &&
                (engine.expiry || !is(Trait::expiry)) && (engine.loads || !is(Trait::loads)) &&
-               (engine.durable || !is(Trait::durable));
+               (engine.durable || !is(Trait::durable)) && (!engine.durable || !is(Trait::in_memory));
     }
     Purpose purpose() const {
         if (is(Trait::expiry)) return Purpose::expiry;
@@ -101,6 +103,7 @@ namespace work {
 
 std::vector<Measurements> fillseq(MeasuredStore&);
 std::vector<Measurements> fillrandom(MeasuredStore&);
+std::vector<Measurements> fill_unmeasured(MeasuredStore&);
 std::vector<Measurements> fillsync(MeasuredStore&);
 std::vector<Measurements> fillsync_of_eight(MeasuredStore&);
 std::vector<Measurements> fillbatch_of_100(MeasuredStore&);
@@ -110,7 +113,11 @@ std::vector<Measurements> overwrite_of_two(MeasuredStore&);
 std::vector<Measurements> overwrite_sustained(MeasuredStore&);
 std::vector<Measurements> fillrandom_of_eight(MeasuredStore&);
 std::vector<Measurements> fill_urls(MeasuredStore&);
+std::vector<Measurements> read_urls(MeasuredStore&);
+std::vector<Measurements> scan_urls(MeasuredStore&);
+std::vector<Measurements> scan_urls_in_reverse(MeasuredStore&);
 std::vector<Measurements> fill_paths(MeasuredStore&);
+std::vector<Measurements> cache_traces(MeasuredStore&);
 std::vector<Measurements> read_again(MeasuredStore&);
 std::vector<Measurements> read_with_small_cache(MeasuredStore&);
 std::vector<Measurements> open_get_close(MeasuredStore&);

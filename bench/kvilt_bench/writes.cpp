@@ -117,6 +117,12 @@ std::vector<Measurements> fillrandom(MeasuredStore& store) {
     return {figures};
 }
 
+// Puts the entries of fillrandom in the same order, in batches that are small compared with any write buffer.
+std::vector<Measurements> fill_unmeasured(MeasuredStore& store) {
+    constexpr std::size_t batch_bytes = 256 << 10;
+    return {put_batches(store, 1 + batch_bytes / (key_bytes + store.options.value_bytes))};
+}
+
 std::vector<Measurements> fillrandom_of_eight(MeasuredStore& store) {
     return {fill_in_parallel(store, 8, store.options.entries / 8, false)};
 }

@@ -1,5 +1,7 @@
 #include "all.hpp"
 
+#include "caches.hpp"
+
 namespace bench {
 
 std::vector<Candidate> candidates() {
@@ -10,6 +12,8 @@ std::vector<Candidate> candidates() {
     add(kvilt_lsm_candidates());
     add(kvilt_bitcask_candidates());
     add(kvilt_memory_candidates());
+    add(kvilt_cache_candidates());
+    add(reference_cache_candidates());
 #ifdef KVILT_BENCH_BOOST
     add(boost_candidates());
 #endif

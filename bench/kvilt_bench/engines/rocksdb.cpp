@@ -27,9 +27,18 @@ rocksdb::CompressionType compression() {
     throw std::runtime_error("this build of RocksDB cannot compress: build it with -DWITH_LZ4=ON");
 }
 
+// RocksDB has no overall memory limit. Its write buffers take up to 3/8 of the memory, and compaction buffers and heap
+// fragmentation add more, so a block cache of half the memory gets the process killed. It gets a quarter, and the page
+// cache uses whatever is left. The cache then has only four shards, so that each holds many whole filters and indexes.
+std::shared_ptr<rocksdb::Cache> block_cache(const EngineOptions& wanted) {
+    if (wanted.memory_bytes_max == 0 || wanted.cache_bytes_max != 0) return rocksdb::NewLRUCache(cache_bytes(wanted));
+    constexpr int shard_bits = 2;
+    return rocksdb::NewLRUCache(wanted.memory_bytes_max / 4, shard_bits);
+}
+
 rocksdb::Options tuned(const EngineOptions& wanted, bool blob_files = false) {
     rocksdb::BlockBasedTableOptions table;
-    table.block_cache = rocksdb::NewLRUCache(cache_bytes(wanted));
+    table.block_cache = block_cache(wanted);
     table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
     table.data_block_index_type = rocksdb::BlockBasedTableOptions::kDataBlockBinaryAndHash;
     table.data_block_hash_table_util_ratio = 0.75;
@@ -188,7 +197,7 @@ std::vector<Candidate> rocksdb_candidates() {
         .version = "RocksDB " + rocksdb::GetRocksVersionAsString(),
         .settings = "write buffers of 64 MiB, 3 of them; Bloom filters of 10 bits; data-block hash index; block cache "
                     "larger than data; 2 background jobs; dynamic levels; no compression, or lz4 (else snappy or zstd) "
-                    "with 16 KiB blocks",
+                    "with 16 KiB blocks; with a memory limit, 1/8 of it per write buffer and 1/4 for the block cache",
         .after_kill = "every put that has returned",
         .after_power = "a prefix of the puts that holds every synced one",
         .transactions = true,
