@@ -66,6 +66,7 @@ public:
 
     void prefetch(const FileParts&, std::uint64_t) const noexcept {}
     void prefetch_heads(const FileParts&, std::size_t) const noexcept {}
+    static constexpr bool is_cold() noexcept { return false; }
     static constexpr bool watches(std::uint64_t) noexcept { return false; }
     void request_filter(const FileParts&, std::uint64_t) const noexcept {}
     void request_entry(const FileParts&, std::uint64_t) const noexcept {}

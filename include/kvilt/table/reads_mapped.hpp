@@ -84,6 +84,9 @@ public:
         prefetch_lines(data_ + address, 3); // enough for most entries
     }
 
+    // Whether recent accesses had to read from the device.
+    bool is_cold() const noexcept { return pages_.is_cold(); }
+
     // Whether an access should go through PageFetcher: always if the file is cold, and otherwise for one `sample` value
     // in 64, so that the fetcher notices when the file has left memory.
     bool watches(std::uint64_t sample) const noexcept { return pages_.is_cold() || sample % 64 == 0; }

@@ -26,7 +26,14 @@ KVILT_DECL Result<Bytes> MappedBlocks::tail(const std::string&, std::uint64_t of
 KVILT_DECL Result<BlockView> MappedBlocks::copy(const FileParts& parts, std::size_t block,
                                                 std::vector<char>& buffer) const {
     KVILT_TRY_ASSIGN(mapped, stored(parts, block));
-    if (mapped.size() >= large_bytes) request_blocks(parts, block, 1);
+    // A compaction consumes a small run so slowly that the kernel may evict the pages that were read ahead. Checking
+    // again at each chunk keeps them from being faulted in one by one.
+    constexpr std::uint64_t chunk_bytes = 128_KiB;
+    const auto begin = static_cast<std::uint64_t>(mapped.data() - data_);
+    if (mapped.size() >= large_bytes)
+        request_blocks(parts, block, 1);
+    else if (begin / chunk_bytes != (begin + mapped.size()) / chunk_bytes)
+        pages_.report(mapping_->advise(Mapping::Advice::will_need, begin, mapped.size() + chunk_bytes));
     buffer.assign(mapped.begin(), mapped.end());
     return checked_view(parts, block, {buffer.data(), buffer.size()});
 }

@@ -3,6 +3,7 @@
 
 #include <kvilt/env/environment.hpp>
 
+#include <algorithm>
 #include <cstring>
 #include <map>
 #include <memory>
@@ -19,6 +20,7 @@ using Content = std::shared_ptr<std::string>;
 struct MappingAdvice {
     std::size_t will_need = 0;
     bool in_memory = true;
+    std::size_t largest_bytes = 0; // of a request
 };
 
 struct Written {
@@ -38,9 +40,10 @@ public:
     ~MemoryMapping() override { ::operator delete(data_, std::align_val_t{64}); }
     char* data() const noexcept override { return data_; }
     std::size_t bytes() const noexcept override { return bytes_; }
-    bool advise(Advice advice, std::size_t, std::size_t) const noexcept override {
+    bool advise(Advice advice, std::size_t, std::size_t count) const noexcept override {
         if (advice != Advice::will_need) return false;
         ++advised_.will_need;
+        advised_.largest_bytes = std::max(advised_.largest_bytes, count);
         return !advised_.in_memory;
     }
 

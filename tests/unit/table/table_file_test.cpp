@@ -359,9 +359,6 @@ TEST_CASE_TEMPLATE("a file in memory makes no requests and a file on disk reques
     advised.in_memory = false;
     CHECK(look_up_all() != 0);
     CHECK(look_up_all() >= records.size());
-    const std::size_t before_filter = advised.will_need;
-    reader->request_filter(hash_key("1010"));
-    CHECK(advised.will_need == before_filter + Filter::locates);
     const std::size_t before_seek = advised.will_need;
     typename Reader::Cursor cursor(*reader);
     cursor.seek_index("1010");
@@ -371,6 +368,50 @@ TEST_CASE_TEMPLATE("a file in memory makes no requests and a file on disk reques
     advised.in_memory = true;
     CHECK(look_up_all() + look_up_all() <= 64);
     CHECK(look_up_all() == 0);
+}
+
+TEST_CASE("a file on disk skips its locator only while nearly all lookups find their key") {
+    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
+    using namespace std::chrono_literals;
+    const Records records = edge_case_records(3, 300, 3);
+    Fixture fixture;
+    const auto reader = open_table<Reader>(fixture, fixture.build<filter::Locator, compression::None>(records));
+    fixture.clock.step = 100us;
+    fixture.files.advised.in_memory = false;
+    const auto uses_locator_after = [&](std::size_t absent_one_in) {
+        for (std::size_t n = 1; n <= records.size(); ++n) {
+            const bool absent = n % absent_one_in == 0;
+            const std::string key = records[n - 1].key + (absent ? "absent" : "");
+            Reader::Found found;
+            REQUIRE(reader->find(key, hash_key(key), sequence_max, found).value() == !absent);
+        }
+        const std::size_t before = fixture.files.advised.will_need;
+        reader->request_filter(0);
+        return fixture.files.advised.will_need != before;
+    };
+    CHECK(uses_locator_after(4));
+    CHECK_FALSE(uses_locator_after(50));
+    CHECK(uses_locator_after(4));
+    CHECK_FALSE(uses_locator_after(50));
+    check_finds(*reader, records, 1); // with and without the locator
+}
+
+TEST_CASE("a compaction reads ahead in small windows and requests evicted pages again") {
+    using Reader = table_file::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
+    constexpr std::size_t file_bytes = 4_MiB;
+    for (const std::size_t value_bytes : {std::size_t{100}, 64_KiB}) {
+        Fixture fixture;
+        Records records;
+        for (std::size_t n = 0; n < file_bytes / value_bytes; ++n)
+            records.push_back({.key = std::to_string(100'000 + n), .value = std::string(value_bytes, 'v')});
+        const auto reader = open_table<Reader>(fixture, fixture.build<filter::None, compression::None>(records));
+        reader->load().value();
+        fixture.files.advised = {.will_need = 0, .in_memory = false};
+        Reader::Cursor cursor(*reader, reads::CacheUse::bypass);
+        for (cursor.seek_first(); cursor.valid();) cursor.next();
+        CHECK(fixture.files.advised.largest_bytes <= 1_MiB);
+        if (value_bytes == 100) CHECK(fixture.files.advised.will_need >= file_bytes / 128_KiB);
+    }
 }
 
 TEST_CASE("verify reads many blocks from the device at once") {

@@ -65,7 +65,8 @@ public:
         if constexpr (can_page_filter)
             if (metadata_.paged()) return find_paged(key, hash, at, found);
         if constexpr (Filter::locates) {
-            if (filter_) return find_located(key, hash, at, found);
+            if (filter_)
+                return blocks_.is_cold() ? find_cold(key, hash, at, found) : find_located(key, hash, at, found);
         } else {
             if (filter_ && !filter_->may_contain(hash)) return false;
         }
@@ -91,6 +92,7 @@ public:
     // Like prefetch() and prefetch_entry(), but these also start reading from the device if the file is not in memory.
     void request_filter(std::uint64_t hash) const noexcept {
         if (!loaded_.load(std::memory_order_acquire) || !filter_resident()) return;
+        if (skips_filter()) return;
         filter_->prefetch(hash);
         blocks_.request_filter(parts_, hash);
     }
@@ -156,6 +158,9 @@ public:
 
 private:
     static constexpr std::size_t verify_ahead = 256; // verify()'s readahead, in blocks
+    // A hit adds 1 to hit_score_, so the score rises while at least 7 in 8 lookups find their key.
+    static constexpr int miss_penalty = 7;
+    static constexpr int hit_score_to_skip = 16;
 
     TableReader(const TableContext& context, const TableFile& file, std::shared_ptr<Cache> cache)
         : context_(context), file_(file), blocks_(std::move(cache)) {}
@@ -205,7 +210,7 @@ private:
 
     [[gnu::noinline]] bool request_from_device(Bytes key, std::uint64_t hash) const noexcept {
         if constexpr (Filter::locates) {
-            if (filter_resident())
+            if (filter_resident() && !skips_filter())
                 return filter_->find(hash, [&](std::uint64_t address) {
                     blocks_.request_entry(parts_, address * entry_unit);
                     return true;
@@ -256,6 +261,24 @@ private:
         return parts_.footer.single_version ? Result<bool>(false) : find_by_index(key, at, found);
     }
 
+    // When a file does not fit in memory, its locator competes with the data for the page cache, and lookups often
+    // have to read one of its pages first. That pays off only for absent keys. If nearly all recent lookups found their
+    // key, the much smaller index serves them with fewer device reads.
+    // docs/decisions/0067-reading-mapped-files-beyond-memory.md
+    bool skips_filter() const noexcept {
+        return Filter::locates && blocks_.is_cold() && hit_score_.load(std::memory_order_relaxed) >= hit_score_to_skip;
+    }
+
+    [[gnu::noinline]] Result<bool> find_cold(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
+        requires Filter::locates
+    {
+        Result<bool> hit = skips_filter() ? find_by_index(key, at, found) : find_located(key, hash, at, found);
+        const int before = hit_score_.load(std::memory_order_relaxed);
+        const int after = std::clamp(before + (hit.value_or(false) ? 1 : -miss_penalty), 0, 2 * hit_score_to_skip);
+        if (after != before) hit_score_.store(after, std::memory_order_relaxed);
+        return hit;
+    }
+
     Result<bool> find_by_index(Bytes key, Sequence at, Found& found) const {
         const std::size_t first = parts_.index.find(key, parts_.footer.single_version);
         for (std::size_t number = first; number < parts_.index.blocks(); ++number) {
@@ -285,6 +308,7 @@ private:
     mutable std::optional<typename Filter::View> filter_; // empty if the file has no filter of this kind
     [[no_unique_address]] mutable Metadata metadata_; // may set filter_ later; destroyed before blocks_ and its cache
     mutable typename Threads::template Atomic<bool> loaded_{false};
+    mutable typename Threads::template Atomic<int> hit_score_{0}; // only a hint, so updates may be lost
     [[no_unique_address]] mutable typename Threads::Mutex loading_{};
     std::atomic<bool> obsolete_{false};
 };

@@ -5,6 +5,7 @@
 #include <kvilt/detail/table/reader.hpp>
 
 #include <array>
+#include <bit>
 #include <memory>
 #include <vector>
 
@@ -142,10 +143,14 @@ private:
         open_last_entry(number_);
     }
     // Issues readahead during a sequential scan, in case the data is not in memory. The window is twice the number of
-    // blocks scanned so far, up to 128 blocks. `left` is the number of blocks that remain in the direction of the scan.
+    // blocks scanned so far, up to 128 blocks. It is also limited in bytes, especially for compactions, whose many
+    // inputs would otherwise evict each other's windows. `left` is the number of blocks that remain in the scan's
+    // direction.
     void read_ahead(std::size_t here, std::size_t left, bool forwards) noexcept {
         constexpr std::size_t begins_after = 4;
-        constexpr std::size_t blocks_max = 64;
+        const std::size_t half_window_bytes = use_ == reads::CacheUse::bypass ? 512_KiB : 4_MiB;
+        const auto block_bytes = static_cast<std::size_t>(block_.entries_end() - block_.entry_at(0));
+        const std::size_t blocks_max = std::clamp<std::size_t>(half_window_bytes >> std::bit_width(block_bytes), 1, 64);
         const std::size_t come = std::min(++blocks_walked_, blocks_max);
         if (blocks_walked_ < begins_after || (blocks_walked_ & (come - 1)) != 0 || left == 0) return;
         const std::size_t count = std::min(left, 2 * come);
