@@ -7,6 +7,8 @@
 #include "all.hpp"
 #include <chrono>
 #include <ctime>
+#include <filesystem>
+#include <fstream>
 #include <thread>
 
 namespace bench {
@@ -64,6 +66,17 @@ private:
     kvilt::Batch batch_{};
 };
 
+// A compaction takes no processor time while it syncs a file, but its thread is in uninterruptible sleep.
+inline bool any_thread_waits_for_device() {
+    std::error_code ignored; // a thread may exit at the same time
+    for (const auto& thread : std::filesystem::directory_iterator("/proc/self/task", ignored)) {
+        std::string status;
+        std::getline(std::ifstream(thread.path() / "stat"), status);
+        if (status.contains(") D ")) return true;
+    }
+    return false;
+}
+
 template <class Store>
 class KviltEngine : public Engine {
 public:
@@ -97,7 +110,7 @@ private:
         for (kvilt::Stats before = store_.stats();;) {
             const std::clock_t used_before = std::clock();
             std::this_thread::sleep_for(std::chrono::milliseconds(50));
-            const bool idle = std::clock() - used_before < CLOCKS_PER_SEC / 100;
+            const bool idle = std::clock() - used_before < CLOCKS_PER_SEC / 100 && !any_thread_waits_for_device();
             kvilt::Stats now = store_.stats();
             if (!now.last_error.empty()) throw std::runtime_error(now.last_error);
             const bool quiet = now.flushes == before.flushes && now.compactions == before.compactions;
