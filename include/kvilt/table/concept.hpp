@@ -149,10 +149,10 @@ struct TableStats {
 ///   or null if that is not yet worthwhile. `reads` is the number of lookups that have searched several runs since the
 ///   last flush or compaction.
 /// - `plan_for_space(const Version&, snapshots)` returns a job that merges all runs to drop overwritten records, or
-/// null
-///   if there is only one run. The engine calls it when `double space_score(bool idle)` exceeds 1. That score is the
-///   size of the overwritten records in the current version, divided by the size that the policy tolerates while the
-///   store is being written or is `idle`. Writers are throttled as the score rises above 1.
+///   null if there is only one run. `double space_score(bool idle)` is the size of the overwritten records in the
+///   current version, divided by the size that the policy tolerates while the store is being written or is `idle`.
+///   Above a score of 1, the engine starts the job when its worker has nothing else to do. Above 4, it starts the job
+///   in any case, and throttles writers.
 /// - `std::unique_ptr<Job> plan_small_files(const Version&, snapshots)` returns a job that merges the small adjacent
 ///   files left by short-lived processes. The engine calls it on open until it returns null.
 ///

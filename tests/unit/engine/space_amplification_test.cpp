@@ -72,14 +72,42 @@ TEST_CASE("overwrites beyond the space goal are merged at once and fewer only af
     CHECK(world.run_pending() == 0); // the worker has stopped ticking
 }
 
-TEST_CASE("writers are throttled only while the space goal is exceeded") {
+TEST_CASE("a merge for space waits for other compactions unless the goal is exceeded fourfold") {
+    for (const bool urgent : {false, true}) {
+        SpaceFixture fixture;
+        const std::uint64_t compactions = fixture.store.stats().compactions;
+        for (int flush = 0; flush < 4; ++flush)
+            fixture.flush_every(urgent ? 3 : 10, flush); // level 0 is over its limit
+        fixture.world.run_pending();
+        CHECK(fixture.store.stats().runs == 1);
+        CHECK(fixture.store.stats().compactions - compactions == (urgent ? 1 : 2));
+    }
+}
+
+TEST_CASE("under a memory budget writers leave the deletion of WAL segments to the worker") {
+    MemoryWorld world;
+    auto store = SpaceFixture::Tree::open("store", {.memory_bytes_max = 4_MiB}, world.environment()).value();
+    std::uint64_t removed_by_puts = 0;
+    for (int number = 0; store.stats().flushes < 15; ++number) {
+        const std::uint64_t before = world.calls(CallKind::remove);
+        store.put(SpaceFixture::key(number), std::string(100, 'v')).value();
+        if (store.stats().flushes >= 5) removed_by_puts += world.calls(CallKind::remove) - before; // at full size
+        world.run_pending();
+    }
+    CHECK(removed_by_puts == 0);
+}
+
+TEST_CASE("writers are throttled only while the space goal is exceeded fourfold") {
     SpaceFixture fixture;
+    bool urgent = false;
+    SUBCASE("below that limit") {}
+    SUBCASE("above it") { urgent = true; }
     const auto delay_of_a_put = [&] {
         const auto before = fixture.world.clock().monotonic_time();
-        fixture.store.put("large", std::string(64_KiB, 'v')).value();
+        fixture.store.put("large", std::string(512_KiB, 'v')).value();
         return fixture.world.clock().monotonic_time() - before;
     };
-    fixture.flush_every(2);
+    for (int flush = 0; flush < (urgent ? 3 : 1); ++flush) fixture.flush_every(2);
     std::chrono::microseconds delay{};
     bool first = true;
     fixture.world.on_call([&](const Call& call) {
@@ -87,7 +115,7 @@ TEST_CASE("writers are throttled only while the space goal is exceeded") {
     });
     fixture.world.run_pending();
     fixture.world.on_call({});
-    CHECK(delay > 0ms);
+    CHECK((delay > 0ms) == urgent);
     CHECK(delay <= 20ms);
     CHECK(delay_of_a_put() == 0ms);
 }
@@ -137,17 +165,17 @@ TEST_CASE("a failed merge for space neither throttles writers nor starves other 
     SpaceFixture fixture;
     auto& world = fixture.world;
     auto& store = fixture.store;
-    fixture.flush_every(2);
+    for (int flush = 0; flush < 2; ++flush) fixture.flush_every(1);
     world.set_capacity(world.used_bytes() + 8_KiB);
     world.run_pending();
     REQUIRE(store.stats().last_error != "");
     world.set_capacity(memory::unlimited);
     store.flush().value(); // wakes the worker
     world.run_pending();
-    CHECK(store.stats().runs == 2);
-    store.put("large", std::string(64_KiB, 'v')).value();
+    CHECK(store.stats().runs == 3);
+    store.put("large", std::string(512_KiB, 'v')).value();
     CHECK(store.stats().stalls == 0);
-    for (int flush = 0; flush < 3; ++flush) fixture.flush_every(100);
+    for (int flush = 0; flush < 2; ++flush) fixture.flush_every(100);
     world.run_pending(); // level 0 is compacted, and then the merge is retried
     CHECK(store.stats().runs == 1);
 }

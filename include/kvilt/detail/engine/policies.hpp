@@ -124,7 +124,10 @@ Result<void> apply_budget(EngineOptions<P>& options) {
         return failure(Errc::invalid_option, "open",
                        "memory_bytes_max is " + std::to_string(budget) + ", but each shard needs at least 1 MiB");
     if constexpr (P::tables) {
-        options.memtable.bytes_max = std::min(options.memtable.bytes_max, budget / 12);
+        // A WAL segment is half a memtable, rounded up to whole pages. If that rounding added anything, two segments
+        // would not fit in the spare pool, nor one in the deletion queue, and writers would have to delete files.
+        const std::size_t twelfth = budget / 12 / 8_KiB * 8_KiB;
+        options.memtable.bytes_max = std::min(options.memtable.bytes_max, twelfth);
         options.table.cache_bytes_max = std::min(options.table.cache_bytes_max, budget / 4);
         if constexpr (requires { options.log.spare_bytes_max; })
             options.log.spare_bytes_max = std::min(options.log.spare_bytes_max, options.memtable.bytes_max);

@@ -41,9 +41,12 @@ std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
                 typename Reader::Cursor cursor(reader, reads::CacheUse::bypass);
                 cursor.seek(reader.key_near(offset));
                 if (!cursor.valid()) continue;
-                typename Reader::Found older;
-                if (const auto hit = version.find_below(run, cursor.record().key, older); hit && *hit)
-                    garbage_bytes += stride;
+                const auto exists_below = [&](std::size_t above) {
+                    typename Reader::Found older;
+                    return version.find_below(above, cursor.record().key, older).value_or(false);
+                };
+                // The oldest run usually has the key, and each other run may cost a device read.
+                if (exists_below(version.runs() - 2) || exists_below(run)) garbage_bytes += stride;
             }
             offset -= reader.file().bytes;
         }
@@ -135,13 +138,16 @@ public:
         return prepared;
     }
     [[gnu::noinline]] const Version* install(Prepared prepared) noexcept {
-        for (const auto& file : prepared.removed_files) file.reader->mark_obsolete();
+        for (const auto& file : prepared.removed_files) {
+            file.reader->mark_obsolete();
+            if (file.run != current_->bounds(current_->runs() - 1).run) unsampled_bytes_ += file.reader->file().bytes;
+        }
         for (const std::uint64_t number : prepared.newly_listed) directory_.name(number);
         current_ = prepared.version.release();
         unchecked_.swap(prepared.unchecked);
         next_unchecked_block_ = 0;
         garbage_bytes_max_ += prepared.flushed_bytes;
-        garbage_sampled_ = false;
+        unsampled_bytes_ += prepared.flushed_bytes;
         assert(check_runs());
         return current_;
     }
@@ -203,13 +209,13 @@ public:
         return std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
     }
 
-    // Scores the current Version; see CompactionPicker::space_score(). Samples each Version at most once, and only if
-    // enough has been flushed since the last sample to exceed the goal.
+    // Scores the current Version; see CompactionPicker::space_score(). Sampling costs many device reads if the runs
+    // are not in memory, so it is repeated only if the goal may be exceeded and the last estimate may be far off.
     [[gnu::noinline]] double space_score(bool idle) {
         const CompactionPicker picker = current_->picker(limits_);
-        if (!garbage_sampled_ && picker.space_score(garbage_bytes_max_, idle) > 1) {
+        if (unsampled_bytes_ > garbage_bytes_max_ / 4 && picker.space_score(garbage_bytes_max_, idle) > 1) {
             garbage_bytes_max_ = estimate_garbage_bytes(*current_);
-            garbage_sampled_ = true;
+            unsampled_bytes_ = 0;
         }
         return picker.space_score(garbage_bytes_max_, idle);
     }
@@ -382,7 +388,8 @@ private:
     FullCompaction last_full_compaction_{};
     // The last estimate of overwritten bytes, plus the bytes flushed since. Unbounded until the first estimate.
     std::uint64_t garbage_bytes_max_ = std::uint64_t{1} << 62;
-    bool garbage_sampled_ = false; // garbage_bytes_max_ is the estimate for the current Version
+    // The bytes that have entered or left the runs above the oldest since the last estimate.
+    std::uint64_t unsampled_bytes_ = garbage_bytes_max_;
 };
 
 } // namespace kvilt::table
