@@ -22,6 +22,7 @@ figures are medians over the rounds.
   --operations N          of reads, transactions and YCSB (as many as entries, at most a million); scans do a tenth
   --synced N              number of puts of fillsync (1000)
   --seconds N             duration of sustained workloads (60)
+  --puts-per-second N     limit the rate of sustained workloads (0: no limit)
   --rounds N              (3)
   --baseline PROGRAM      a build of this program with another version of kvilt; "kvilt-lsm@baseline" in --engines
                           then runs that version, and likewise for the other compositions
@@ -108,6 +109,7 @@ const std::map<std::string, Number> numbers{
     {"--operations", {&Options::operations, 1, billion}},
     {"--synced", {&Options::synced, 1, billion}},
     {"--seconds", {&Options::seconds, 1, 1'000'000}},
+    {"--puts-per-second", {&Options::puts_per_second, 0, 1'000'000'000}},
     {"--rounds", {&Options::rounds, 1, 1000}},
     {"--latency-every", {&Options::latency_every, 1, 1'000'000}},
     {"--memory-bytes-max", {&Options::memory_bytes_max, 16 << 20, std::size_t{1} << 50}},

@@ -17,9 +17,10 @@ struct Options {
     std::vector<std::string> traces{};    // files for the workload "cachetraces"; empty: generated traces
     std::size_t entries = 100'000;
     std::size_t value_bytes = 100;
-    std::size_t operations = 0; // for reads and YCSB; 0 means as many as entries, but at most a million
-    std::size_t synced = 1000;  // puts of fillsync
-    std::size_t seconds = 60;   // duration of sustained workloads
+    std::size_t operations = 0;      // for reads and YCSB; 0 means as many as entries, but at most a million
+    std::size_t synced = 1000;       // puts of fillsync
+    std::size_t seconds = 60;        // duration of sustained workloads
+    std::size_t puts_per_second = 0; // their rate limit, or 0 for none
     std::size_t rounds = 3;
     std::size_t latency_every = 8;
     std::size_t memory_bytes_max = 0;

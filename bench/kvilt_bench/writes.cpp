@@ -177,6 +177,8 @@ std::vector<Measurements> overwrite_sustained(MeasuredStore& store) {
     for (const Stopwatch watch; figures.seconds < static_cast<double>(store.options.seconds);) {
         timed(puts_per_clock_check, store.options.latency_every, latencies, std::ref(put));
         figures.operations += puts_per_clock_check;
+        if (const auto rate = static_cast<double>(store.options.puts_per_second); rate != 0)
+            std::this_thread::sleep_for(std::chrono::duration<double>(figures.operations / rate - watch.seconds()));
         figures.seconds = watch.seconds();
     }
     figures.take(latencies, tick.nanoseconds());
