@@ -10,6 +10,7 @@
 #include <iterator>
 #include <memory>
 #include <optional>
+#include <string>
 #include <tuple>
 #include <type_traits>
 #include <utility>
@@ -100,22 +101,53 @@ template <class Visitor, class... Arguments>
         return visit(std::forward<Arguments>(arguments)...) != Visit::stop;
 }
 
+// Passes a decoded key or value to the visitor of a scan, as an rvalue.
+template <class T>
+struct VisitorArgument {
+    using Decoded = T;
+    [[gnu::always_inline]] static T&& from(T& decoded) noexcept { return static_cast<T&&>(decoded); }
+};
+// A string reuses the memory of the previous entry, unless the visitor moved from it or it is much too large.
+template <>
+struct VisitorArgument<std::string> {
+    using Decoded = Bytes;
+    std::string&& from(Bytes bytes) {
+        if (buffer.size() == bytes.size())
+            std::char_traits<char>::copy(buffer.data(), bytes.data(), bytes.size());
+        else if (buffer.capacity() >= bytes.size() && buffer.capacity() <= 2 * bytes.size() + 64)
+            buffer.assign(bytes.data(), bytes.size());
+        else
+            std::string(bytes.data(), bytes.size()).swap(buffer);
+        return std::move(buffer);
+    }
+
+    std::string buffer{};
+};
+
+// The type that a scan decodes in order to construct a `T`. It is `T` itself, except that a string is built from a
+// view.
+template <class T>
+using ScanDecoded = typename VisitorArgument<T>::Decoded;
+
 // The loop of ScanRange::for_each(). It is always inlined so that, when `direction` is a constant, the compiler can
 // remove the direction check from each step.
 template <class Key, class Value, class Leased, class Visitor>
 [[gnu::always_inline]] inline Result<void> visit_entries(Leased& leased, Direction direction, Visitor& visit) {
+    using KeyOrBytes = std::conditional_t<std::is_void_v<Key>, Bytes, Key>;
+    VisitorArgument<KeyOrBytes> keys;
+    VisitorArgument<Value> values;
     std::optional<Result<void>> stopped;
     const auto stop = [&](Result<void> result) { return stopped = std::move(result), false; };
     leased.repeat([&](auto& cursor) __attribute__((always_inline)) {
         if (!detail::step(cursor, direction)) return false;
-        auto key = decode_key<std::conditional_t<std::is_void_v<Key>, Bytes, Key>>(cursor.key());
+        auto key = decode_key<ScanDecoded<KeyOrBytes>>(cursor.key());
         if (!key) return stop(std::unexpected(std::move(key).error()));
-        auto value = decode_value<Value>(cursor.value());
+        auto value = decode_value<ScanDecoded<Value>>(cursor.value());
         if (!value) return stop(std::unexpected(std::move(value).error()));
         if constexpr (std::is_void_v<Key>)
-            return wants_more(visit, std::move(*value)) || stop({});
+            return wants_more(visit, values.from(*value)) || stop({});
         else
-            return wants_more(visit, std::move(*key), std::move(*value)) || stop({});
+            return wants_more(visit, keys.from(*key), values.from(*value)) || stop({});
     });
     return stopped ? std::move(*stopped) : leased.status();
 }
@@ -185,7 +217,8 @@ public:
             else if constexpr (detail::DecodesInPlace<Value>)
                 return decoded_in_place(cursor);
             else
-                return {decoded(decode_key<Key>(cursor.key())), decoded(decode_value<Value>(cursor.value()))};
+                return value_type{decoded(decode_key<detail::ScanDecoded<Key>>(cursor.key())),
+                                  decoded(decode_value<detail::ScanDecoded<Value>>(cursor.value()))};
         }
         /// Advances to the next element. Throws Exception if the read fails; ScanRange::for_each() lists the codes.
         BasicIterator& operator++() {
@@ -199,7 +232,8 @@ public:
 
     private:
         static value_type decoded_in_place(const Cursor& cursor) {
-            value_type entry(std::piecewise_construct, std::forward_as_tuple(decoded(decode_key<Key>(cursor.key()))),
+            value_type entry(std::piecewise_construct,
+                             std::forward_as_tuple(decoded(decode_key<detail::ScanDecoded<Key>>(cursor.key()))),
                              std::tuple<>());
             Result<void> status;
             ValueCodec<Value>::decode_into(cursor.value(), entry.second, status);
@@ -225,7 +259,8 @@ public:
 
     /// Calls `visit(key, value)` for each element, or `visit(value)` if `Key` is `void`.
     ///
-    /// The visitor can return Visit::stop to end the scan early, or return `void` to visit every element.
+    /// The visitor can return Visit::stop to end the scan early, or return `void` to visit every element. A visitor
+    /// that takes a `std::string` by reference avoids an allocation per element, which an iterator cannot.
     ///
     /// @retval Errc::invalid_argument Iteration has already started.
     /// @retval Errc::incompatible A key or value was stored as a different type.

@@ -50,6 +50,31 @@ TEST_CASE("put and get of a small struct in a map do not allocate") {
     CHECK(allocations_of_thread - before == 0);
 }
 
+TEST_CASE("for_each on a map reuses its strings unless the visitor takes them") {
+    const TemporaryDirectory directory;
+    auto store = test_stores::Tree::open(directory / "store").value();
+    auto texts = Map<std::string, std::string>::open(store, "texts").value();
+    const auto text = [](unsigned i) { return std::string(i == 0 ? 10'000 : 100 - i / 2 % 3, static_cast<char>(i)); };
+    for (unsigned i = 0; i < 200; ++i) texts.put(Bytes(Key(i)), text(i)).value();
+
+    std::size_t bytes = 0;
+    const std::size_t before = allocations_of_thread;
+    texts.query().for_each([&](const std::string&, const std::string& value) { bytes += value.size(); }).value();
+    CHECK(allocations_of_thread - before < 50);
+    CHECK(bytes > 29'000);
+
+    unsigned i = 0;
+    const auto take_some = [&](std::string&& key, std::string&& value) {
+        CHECK(key == Bytes(Key(i)));
+        CHECK(value == text(i));
+        if (++i % 5 != 0) return;
+        const std::string taken = std::move(value);
+        CHECK(taken.capacity() < 1000); // not the buffer of the first value
+    };
+    texts.query().for_each(take_some).value();
+    CHECK(i == 200);
+}
+
 TEST_CASE("an empty store takes less than 1 MiB") {
     const TemporaryDirectory directory;
     auto store = test_stores::Tree::open(directory / "store").value();
