@@ -53,14 +53,21 @@ struct Cache {
         /// true and resets the use count if the key was used, or was refused recently. Otherwise remembers the refusal.
         /// May throw `std::bad_alloc`.
         bool promote(LogRecord* head) {
-            if (this->take_uses(head, detail::HashWord::uses_max)) return true;
+            const std::uint64_t hash = this->hash_of(head->key());
+            if (this->take_uses(head, hash, detail::HashWord::uses_max)) return true;
             ghosts_.resize(this->count());
-            return ghosts_.remove_or_add(this->hash_of(head->key()));
+            return ghosts_.remove_or_add(hash);
         }
 
         /// Decides whether `head` stays in the main queue. Returns true and decrements the use count if it is not 0.
         /// Returns false if `head` is no longer the newest record of its key.
-        bool second_chance(LogRecord* head) { return this->take_uses(head, 1); }
+        bool second_chance(LogRecord* head) { return this->take_uses(head, this->hash_of(head->key()), 1); }
+
+        /// Returns a mask with bit n set if `records[n]` is the newest record of its key, and prefetches the memory
+        /// that promote() will read. It accepts up to 32 records. Only the writer may call it.
+        std::uint32_t heads_among(std::span<LogRecord* const> records) const noexcept {
+            return Base::heads_among(records, [this](std::uint64_t hash) { ghosts_.prefetch(hash); });
+        }
 
         /// Returns the memory used by the index in bytes, excluding the records.
         std::size_t bytes_used() const noexcept { return Base::bytes_used() + ghosts_.bytes(); }
@@ -73,8 +80,6 @@ struct Cache {
         }
 
     private:
-        using Base::take_uses;
-
         detail::GhostKeys<Threads> ghosts_{};
     };
 };

@@ -41,9 +41,6 @@ struct Hash {
     public:
         /// Creates an empty index that retires its memory through `epochs`.
         Index(const Options&, Epochs<Threads>& epochs) : detail::HashIndex<Threads, false>(epochs) {}
-
-    private:
-        using detail::HashIndex<Threads, false>::take_uses;
     };
 };
 

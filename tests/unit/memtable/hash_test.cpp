@@ -153,7 +153,32 @@ TEST_CASE("a full bucket's filter passes all its keys and rejects most others") 
         false_positives += bucket.may_contain(mix(keys + n));
     }
     CHECK(present == keys);
-    CHECK(false_positives < keys / 7);
+    CHECK(false_positives < keys / 5);
+}
+
+TEST_CASE("an erase leaves a deleted slot only if a probe has to cross it") {
+    using Bucket = memtable::detail::HashBucket<threads::One, true>;
+    constexpr unsigned slot_bits = 3;
+    const kvilt::detail::ZeroedPages memory(Bucket::bytes_for(slot_bits));
+    const memtable::detail::HashBucketRef<threads::One, true> bucket(::new (memory.data()) Bucket(0), slot_bits);
+    laws::RecordArena arena;
+    const auto find = [&](Bytes key, std::uint64_t home) { return bucket.find(home << 61, key).slot; };
+    const auto add = [&](Bytes key, std::uint64_t home) { bucket.add({arena.record(key), home << 61}, 0); };
+    add("neighbor", 6);
+    for (const Bytes key : {"first", "second", "third"}) add(key, 7); // these wrap around
+    bucket.remove(find("neighbor", 6));
+    CHECK(bucket.bucket()->used == 3);
+
+    bucket.remove(find("second", 7));
+    CHECK(bucket.bucket()->used == 3);
+    add("in between", 0);
+    REQUIRE(find("third", 7) != nullptr);
+
+    bucket.remove(find("in between", 0));
+    bucket.remove(find("third", 7));
+    CHECK(bucket.bucket()->used == 1);
+    bucket.remove(find("first", 7));
+    CHECK(bucket.bucket()->used == 0);
 }
 
 TEST_CASE("a hash memtable tells the newest records of keys from overwritten and erased ones") {

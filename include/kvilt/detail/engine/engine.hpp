@@ -535,11 +535,17 @@ public:
     }
 
     [[gnu::always_inline]] Result<LogPosition> append(const Record& record) KVILT_REQUIRES(writer_lock) {
-        return writer_.append(FrameKind::records, LogRecord::bytes_for(record), 1, [&](char* at, Sequence first) {
+        const auto fill = [&](char* at, Sequence first) {
             Record numbered = record;
             numbered.sequence = first;
             LogRecord::write(at, numbered);
-        });
+        };
+        const std::size_t bytes = LogRecord::bytes_for(record);
+        // A hash index takes its cache miss while the record is being written to the log, instead of afterwards.
+        if constexpr (requires(typename P::Index& index) { index.put(nullptr, index.prepare_put(record.key)); })
+            return writer_.append(FrameKind::records, bytes, 1, fill, state_->active->index.prepare_put(record.key));
+        else
+            return writer_.append(FrameKind::records, bytes, 1, fill);
     }
 
     // Commits a frame whose body is known to be at most `body_bytes`. See Writer::prepare() for `grows`, and

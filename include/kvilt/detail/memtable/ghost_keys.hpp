@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/prefetch.hpp>
 
 #include <cstdint>
 #include <memory>
@@ -27,7 +28,7 @@ public:
 
     // Removes the key and returns true if it is in the table. Otherwise adds it. Requires a prior resize().
     bool remove_or_add(std::uint64_t hash) noexcept {
-        std::uint64_t& word = words_[(hash & 0xffff'ffff) * word_count_.load(std::memory_order_relaxed) >> 32];
+        std::uint64_t& word = words_[index_of(hash)];
         const std::uint64_t fingerprint = hash >> 48 != 0 ? hash >> 48 : 1; // 0 is an empty place
         for (unsigned shift = 0; shift < 64; shift += 16) {
             if ((word >> shift & 0xffff) != fingerprint) continue;
@@ -39,11 +40,16 @@ public:
         return false;
     }
 
+    void prefetch(std::uint64_t hash) const noexcept { prefetch_line(words_.get() + index_of(hash)); }
+
     std::size_t bytes() const noexcept { return word_count_.load(std::memory_order_relaxed) * sizeof(std::uint64_t); }
     static std::size_t bytes_for(std::size_t keys) noexcept { return words_for(keys) * sizeof(std::uint64_t); }
 
 private:
     static std::size_t words_for(std::size_t keys) noexcept { return keys / 4 + 1; }
+    std::size_t index_of(std::uint64_t hash) const noexcept {
+        return (hash & 0xffff'ffff) * word_count_.load(std::memory_order_relaxed) >> 32;
+    }
 
     std::unique_ptr<std::uint64_t[]> words_{};
     typename Threads::template Atomic<std::size_t> word_count_{0};

@@ -35,7 +35,6 @@ public:
         SteppedLookup(const HashIndex& index, Bytes key) noexcept
             : key_(key), hash_(index.hash_of(key)), bucket_(index.bucket_of(hash_)), waits_(true) {
             bucket_.prefetch(hash_);
-            bucket_.prefetch_filter(hash_);
         }
 
         bool step() noexcept {
@@ -66,13 +65,20 @@ public:
     HashIndex& operator=(const HashIndex&) = delete;
     ~HashIndex() { delete directory_.load(std::memory_order_relaxed); }
 
-    LogRecord* put(LogRecord* record) {
-        const Bytes key = record->key();
+    // Starts to load the slot and the filter word for `key`, and returns the hash to pass to put(). Writer only.
+    [[gnu::always_inline]] std::uint64_t prepare_put(Bytes key) const noexcept {
         const std::uint64_t hash = hash_of(key);
-        BucketRef bucket = bucket_of(hash);
+        const BucketRef bucket = bucket_of(hash);
         bucket.prefetch(hash);
-        const auto place = bucket.may_contain(hash) ? bucket.find(hash, key) : typename BucketRef::Place{};
-        if (place.slot != nullptr) {
+        bucket.prefetch_filter(hash);
+        return hash;
+    }
+
+    LogRecord* put(LogRecord* record) { return put(record, hash_of(record->key())); }
+    LogRecord* put(LogRecord* record, std::uint64_t hash) {
+        const Bytes key = record->key();
+        BucketRef bucket = bucket_of(hash);
+        if (const auto place = bucket.find(hash, key); place.slot != nullptr) {
             LogRecord* const previous = place.word.record();
             record->set_older(previous);
             HashWord word = place.word.with(record);
@@ -80,6 +86,8 @@ public:
             place.slot->store(word, std::memory_order_release);
             return previous;
         }
+        // The CPU gets here speculatively while the slot is loading, so the two cache misses overlap.
+        bucket.prefetch_directory_bits(hash);
         while (bucket.bucket()->used >= bucket.used_max()) bucket = make_room(bucket, hash);
         record->set_older(nullptr);
         bucket.add(HashWord(record, hash), BucketRef::directory_bits(hash));
@@ -96,28 +104,20 @@ public:
     // Returns a mask with bit n set if records[n] is the newest record of its key. It accepts up to 32 records,
     // overlaps their cache misses and reads no other record. Writer only.
     std::uint32_t heads_among(std::span<LogRecord* const> records) const noexcept {
-        std::array<std::uint64_t, 32> hashes;
-        assert(records.size() <= hashes.size());
-        for (std::size_t n = 0; n < records.size(); ++n) {
-            hashes[n] = hash_of(records[n]->key());
-            bucket_of(hashes[n]).prefetch(hashes[n]);
-        }
-        std::uint32_t heads = 0;
-        for (std::size_t n = 0; n < records.size(); ++n)
-            if (bucket_of(hashes[n]).find_record(hashes[n], records[n]).slot != nullptr) heads |= std::uint32_t{1} << n;
-        return heads;
+        return heads_among(records, [](std::uint64_t) {});
     }
 
     void replace(LogRecord* head, LogRecord* with) {
-        const auto place = place_of(head);
+        const std::uint64_t hash = hash_of(head->key());
+        const auto place = bucket_of(hash).find_record(hash, head);
         if (place.slot != nullptr) place.slot->store(place.word.with(with), std::memory_order_release);
     }
 
     void erase(LogRecord* head) noexcept {
         const std::uint64_t hash = hash_of(head->key());
-        const auto place = place_of(head);
-        if (place.slot == nullptr) return;
         const BucketRef bucket = bucket_of(hash);
+        const auto place = bucket.find_record(hash, head);
+        if (place.slot == nullptr) return;
         bucket.remove(place.slot);
         count_.store(count() - 1, std::memory_order_relaxed);
         if (bucket.slot_bits() > slot_bits_min && bucket.bucket()->live < bucket.slot_count() / 4) {
@@ -133,16 +133,6 @@ public:
         const auto hash = hash_of(key);
         const auto place = bucket_of(hash).find(hash, key);
         return place.slot != nullptr ? place.word.record() : nullptr;
-    }
-
-    // Lowers the use count of `head` by up to `uses`. Returns true if `head` is the newest record of its key and the
-    // count was not 0.
-    bool take_uses(LogRecord* head, unsigned uses) {
-        const auto place = place_of(head);
-        const unsigned before = place.word.uses();
-        if (before == 0) return false;
-        place.slot->store(place.word.with_uses(before - std::min(before, uses)), std::memory_order_release);
-        return true;
     }
 
     template <class Visitor>
@@ -161,6 +151,32 @@ public:
     std::size_t bytes_used() const noexcept { return pool_.bytes() + directory_bytes_.load(std::memory_order_relaxed); }
 
 protected:
+    // Also passes each key's hash to `on_hash`, so that the caller can prefetch its own data.
+    template <class OnHash>
+    std::uint32_t heads_among(std::span<LogRecord* const> records, OnHash on_hash) const noexcept {
+        std::array<std::uint64_t, 32> hashes;
+        assert(records.size() <= hashes.size());
+        for (std::size_t n = 0; n < records.size(); ++n) {
+            hashes[n] = hash_of(records[n]->key());
+            bucket_of(hashes[n]).prefetch(hashes[n]);
+            on_hash(hashes[n]);
+        }
+        std::uint32_t heads = 0;
+        for (std::size_t n = 0; n < records.size(); ++n)
+            if (bucket_of(hashes[n]).find_record(hashes[n], records[n]).slot != nullptr) heads |= std::uint32_t{1} << n;
+        return heads;
+    }
+
+    // Lowers the use count of `head`, whose key has the given `hash`, by up to `uses`. Returns true if `head` is the
+    // newest record of its key and the count was not 0.
+    bool take_uses(LogRecord* head, std::uint64_t hash, unsigned uses) {
+        const auto place = bucket_of(hash).find_record(hash, head);
+        const unsigned before = place.word.uses();
+        if (before == 0) return false;
+        place.slot->store(place.word.with_uses(before - std::min(before, uses)), std::memory_order_release);
+        return true;
+    }
+
     // Both branches compute the same function. In the first, the compiler knows the range of lengths, so it inlines
     // only the few instructions that XXH3 needs for them.
     [[gnu::always_inline]] std::uint64_t hash_of(Bytes key) const noexcept {
@@ -220,14 +236,9 @@ private:
         return place.word.record();
     }
 
-    BucketRef bucket_of(std::uint64_t hash) const noexcept {
+    [[gnu::always_inline]] BucketRef bucket_of(std::uint64_t hash) const noexcept {
         const Directory& directory = *directory_.load(std::memory_order_seq_cst);
         return directory.entries[directory.index(hash)].load(std::memory_order_acquire);
-    }
-
-    typename BucketRef::Place place_of(LogRecord* head) const noexcept {
-        const std::uint64_t hash = hash_of(head->key());
-        return bucket_of(hash).find_record(hash, head);
     }
 
     // A race with the writer can lose a use, but never a record.
@@ -249,7 +260,7 @@ private:
 
     // Makes room in the full bucket for `hash` by purging deleted slots, doubling it or splitting it. Returns the new
     // bucket for `hash`.
-    BucketRef make_room(BucketRef full, std::uint64_t hash) {
+    [[gnu::noinline]] BucketRef make_room(BucketRef full, std::uint64_t hash) {
         // A cache pays for a larger index with misses, so it purges more often before it grows.
         const bool crowded = full.bucket()->live >= full.slot_count() / 8 * (CountsUses ? 5 : 4);
         if (!crowded) return rebuild(full, hash, full.slot_bits());
@@ -276,7 +287,7 @@ private:
 
     BucketRef rebuild(BucketRef old, std::uint64_t hash, unsigned slot_bits) {
         const BucketRef fresh = make_bucket(old.bucket()->depth, slot_bits);
-        old.for_each([&](HashWord word, std::size_t at) { fresh.add(word, old.directory_bits_at(at)); });
+        fresh.add_all(old);
         Directory& directory = *directory_.load(std::memory_order_relaxed);
         const std::size_t span = directory.count() >> old.bucket()->depth;
         const std::size_t first = directory.index(hash) & ~(span - 1);
@@ -298,7 +309,7 @@ private:
         }
         const BucketRef low = make_bucket(depth + 1, full.slot_bits());
         const BucketRef high = make_bucket(depth + 1, full.slot_bits());
-        full.for_each([&](HashWord word, std::size_t at) {
+        full.for_each([&](HashWord word, std::size_t at) __attribute__((always_inline)) {
             const DirectoryBits directory_bits = full.directory_bits_at(at);
             (in_upper_half(word, directory_bits, depth) ? high : low).add(word, directory_bits);
         });
@@ -341,9 +352,7 @@ private:
             const auto slot_bits = std::max(slot_bits_min, static_cast<unsigned>(std::bit_width(2 * live)));
             if (slot_bits > slot_bits_max) kvilt::detail::throw_bad_alloc();
             const BucketRef fresh = make_bucket(depth, slot_bits);
-            for_each_old([&](BucketRef old) {
-                old.for_each([&](HashWord word, std::size_t at) { fresh.add(word, old.directory_bits_at(at)); });
-            });
+            for_each_old([&](BucketRef old) { fresh.add_all(old); });
             after->entries[to].store(fresh, std::memory_order_relaxed);
         }
         publish(std::move(after));

@@ -107,6 +107,7 @@ private:
     enum class Keep : std::uint8_t { all, used, none };
 
     static constexpr std::size_t check_bytes = 4096;
+    static constexpr std::size_t read_ahead_bytes = 4096; // hardware prefetchers stop at the end of a page
 
     auto& index() const noexcept KVILT_REQUIRES(writer_lock) { return state_.active->index; }
     std::size_t budget() const noexcept { return state_.options.memtable.bytes_max; }
@@ -225,19 +226,20 @@ private:
     // Scans the next few records of the victim, with their index lookups overlapped. Throws std::bad_alloc.
     Result<void> scan_slice() KVILT_REQUIRES(writer_lock) {
         std::array<LogRecord*, interleaved_lookups_max> records;
-        std::array<Bytes, interleaved_lookups_max> keys;
         std::array<LogCursor, interleaved_lookups_max> ends;
         std::size_t count = 0;
-        for (LogCursor ahead = cursor_; count < keys.size() && (records[count] = state_.log->next(ahead)); ++count) {
-            keys[count] = records[count]->key();
+        for (LogCursor ahead = cursor_; count < ends.size() && (records[count] = state_.log->next(ahead)); ++count) {
+            prefetch_lines(reinterpret_cast<std::uintptr_t>(records[count]) + read_ahead_bytes, 3);
             ends[count] = ahead;
         }
-        prefetch(index(), std::span<const Bytes>(keys.data(), count));
+        const std::uint32_t heads = heads_among({records.data(), count}); // handling one record affects no other
         const bool is_alone = count == 1 && cursor_.offset == 0 && records[0]->bytes() > small_bytes_max();
         if (is_alone) main_.segments.reserve(main_.segments.size() + 1);
         for (std::size_t n = 0; n < count; ++n) {
             scanned_bytes_ += records[n]->bytes();
-            if (survives(*records[n])) {
+            if ((heads >> n & 1) == 0) {
+                detach_old_version(*records[n]);
+            } else if (survives(*records[n])) {
                 if (is_alone) { // move the segment instead of copying its only record
                     add_segment(main_, remove_victim());
                     return {};
@@ -246,21 +248,36 @@ private:
             }
             cursor_ = ends[n];
         }
-        if (count < keys.size()) retire_victim();
+        if (count < ends.size()) retire_victim();
         return {};
     }
 
-    // Returns true if `record` must move to the main queue. Otherwise removes all references to it.
-    bool survives(LogRecord& record) KVILT_REQUIRES(writer_lock) {
-        LogRecord* const head = index().peek(record.key());
-        if (head != &record) {
-            if (head != nullptr) chains_.detach(*head, record);
-            return false;
+    // Returns a mask with bit n set if records[n] is the newest version of its key.
+    std::uint32_t heads_among(std::span<LogRecord* const> records) const KVILT_REQUIRES(writer_lock) {
+        if constexpr (requires { index().heads_among(records); }) {
+            return index().heads_among(records);
+        } else {
+            std::array<Bytes, interleaved_lookups_max> keys;
+            for (std::size_t n = 0; n < records.size(); ++n) keys[n] = records[n]->key();
+            prefetch(index(), std::span<const Bytes>(keys.data(), records.size()));
+            std::uint32_t heads = 0;
+            for (std::size_t n = 0; n < records.size(); ++n)
+                if (is_newest(*records[n])) heads |= std::uint32_t{1} << n;
+            return heads;
         }
+    }
+
+    void detach_old_version(LogRecord& record) KVILT_REQUIRES(writer_lock) {
+        if (!chains_.any_left_in_log()) return;
+        if (LogRecord* const head = index().peek(record.key())) chains_.detach(*head, record);
+    }
+
+    // Returns true if `record`, the newest version of its key, must move to the main queue. Otherwise drops it.
+    bool survives(LogRecord& record) KVILT_REQUIRES(writer_lock) {
         if (record.older() != nullptr) chains_.prune(record);
         if (!state_.snapshots.hides(record) && keep_ != Keep::none) {
             if (keep_ == Keep::all) return true;
-            if (victim_queue_ == &small_ ? index().promote(head) : index().second_chance(head)) return true;
+            if (victim_queue_ == &small_ ? index().promote(&record) : index().second_chance(&record)) return true;
         }
         drop(record);
         return false;

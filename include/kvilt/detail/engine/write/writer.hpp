@@ -141,10 +141,11 @@ public:
     // Appends and publishes one frame. `fill(char* at, Sequence first)` must write LogRecords that total `body_bytes`,
     // numbered from `first`. The records consume `count` sequence numbers. In a part frame, the first record is the
     // batch descriptor, which does not consume one.
-    template <class Fill>
+    // A frame with a single record may pass the result of the index's prepare_put() as `hash`.
+    template <class Fill, class... Hash>
     [[gnu::always_inline]] Result<LogPosition> append(FrameKind kind, std::size_t body_bytes, std::size_t count,
-                                                      Fill&& fill) KVILT_REQUIRES(writer_lock) {
-        const Staged staged = stage(kind, body_bytes, count, fill);
+                                                      Fill&& fill, Hash... hash) KVILT_REQUIRES(writer_lock) {
+        const Staged staged = stage(kind, body_bytes, count, fill, hash...);
         auto end = commit(staged);
         if (!end) [[unlikely]]
             return end;
@@ -161,9 +162,9 @@ public:
     }
 
     // stage(), commit() and publish() are the three steps of append(). A cross-shard batch calls them individually.
-    template <class Fill>
-    [[gnu::always_inline]] Staged stage(FrameKind kind, std::size_t body_bytes, std::size_t count, Fill&& fill)
-        KVILT_REQUIRES(writer_lock) {
+    template <class Fill, class... Hash>
+    [[gnu::always_inline]] Staged stage(FrameKind kind, std::size_t body_bytes, std::size_t count, Fill&& fill,
+                                        Hash... hash) KVILT_REQUIRES(writer_lock) {
         const Sequence before = state_.published.load(std::memory_order_relaxed);
         char* const at = state_.log->begin(body_bytes);
         fill(at, before + 1);
@@ -171,7 +172,7 @@ public:
                             .before = before,
                             .count = count};
         if (count == 1 && kind == FrameKind::records) [[likely]]
-            index(reinterpret_cast<LogRecord*>(at), before);
+            index(reinterpret_cast<LogRecord*>(at), before, hash...);
         else
             index_all(staged);
         return staged;
@@ -390,7 +391,8 @@ private:
         }
     }
 
-    [[gnu::always_inline]] void index(LogRecord* record, Sequence published) KVILT_REQUIRES(writer_lock) {
+    template <class... Hash>
+    [[gnu::always_inline]] void index(LogRecord* record, Sequence published, Hash... hash) KVILT_REQUIRES(writer_lock) {
         if constexpr (P::ordered || P::tables) {
             if (record->kind() != Kind::put) {
                 if constexpr (P::erases_ranges)
@@ -399,7 +401,7 @@ private:
             } else if (P::ordered && state_.empty_ranges.any()) [[unlikely]]
                 state_.empty_ranges.note_put(record->key());
         }
-        LogRecord* old = state_.active->index.put(record);
+        LogRecord* old = state_.active->index.put(record, hash...);
         if constexpr (!P::tables) state_.count_live_bytes(*record, old);
         if (old == nullptr) return;
         if (old->sequence() > published) return record->set_older(old->older()); // `old` is in this batch
