@@ -115,7 +115,7 @@ struct TableStats {
 ///   and then descending sequence number. Run 0 is the newest.
 /// - `static constexpr bool stable_records` is true if a cursor's record stays valid as long as the version does.
 ///   Otherwise it is valid only until the cursor moves. The exception is a key that does not directly precede its
-///   stamp or value in memory, such as a prefix-compressed key, which is never valid after the cursor moves.
+///   stamp or value in memory, such as a prefix-compressed key, which survives only one `next()` or `previous()`.
 ///
 /// A cursor has `seek_first()`, `seek_last()`, `next()`, `previous()`, `valid()`, `record()` and `status()`, and
 /// becomes invalid after an error. It also has these members:

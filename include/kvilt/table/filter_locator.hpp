@@ -44,11 +44,15 @@ struct LocatorBucket {
     static bool find(const char* bucket, std::uint16_t fingerprint, Visit& visit) {
         const std::size_t count = static_cast<std::uint8_t>(bucket[count_at]);
         const std::uint64_t pattern = fingerprint * 0x0001'0001'0001'0001ULL;
-        for (std::size_t word = 0; word < (slots + 3) / 4; ++word)
-            for (std::uint64_t hits = matches(bucket, word, pattern); hits != 0; hits &= hits - 1) {
-                const std::size_t slot = word * 4 + static_cast<std::size_t>(std::countr_zero(hits)) / 16;
-                if (slot < count && slot < slots && visit(address(bucket, slot))) return true;
-            }
+        // One mask for all slots, because a branch on the word that holds the match would be mispredicted.
+        static_assert(slots > 8 && slots <= 12);
+        std::uint64_t hits =
+            matches(bucket, 0, pattern) >> 15 | matches(bucket, 1, pattern) >> 14 | matches(bucket, 2, pattern) >> 13;
+        for (; hits != 0; hits &= hits - 1) {
+            const auto bit = static_cast<unsigned>(std::countr_zero(hits));
+            const std::size_t slot = bit % 16 * 4 + bit / 16;
+            if (slot < count && slot < slots && visit(address(bucket, slot))) return true;
+        }
         return false;
     }
 

@@ -234,3 +234,27 @@ TEST_CASE("an erased key stays erased in logs where version 0.1.0 copied its old
     engine->compact().value();
     CHECK(engine->stats().memtable_keys == 1);
 }
+
+TEST_CASE("scans return each prefix-compressed key once although its versions extend beyond its group") {
+    MemoryWorld world;
+    test_stores::Tree::Options options;
+    options.table.file_bytes_max = 16_KiB;
+    auto store = test_stores::Tree::open("store", options, world.environment()).value();
+    std::vector<decltype(store.snapshot())> snapshots;
+    Model model;
+    for (int round = 0; round < 40; ++round) {
+        for (int n = 0; n < 120; ++n) {
+            const std::string key = "https://www.example.com/" + std::to_string(100 + n);
+            if (round <= n % 41) store.put(key, model[key] = std::string(20, 'v') + std::to_string(round)).value();
+        }
+        snapshots.push_back(store.snapshot());
+    }
+    store.flush().value();
+    REQUIRE(store.stats().tables > 2);
+    using Pairs = std::vector<std::pair<std::string, std::string>>;
+    Pairs forwards, backwards;
+    for (const auto [key, value] : store.scan(all())) forwards.emplace_back(key, value);
+    for (const auto [key, value] : store.scan(all()).reverse()) backwards.emplace_back(key, value);
+    CHECK(forwards == Pairs(model.begin(), model.end()));
+    CHECK(backwards == Pairs(model.rbegin(), model.rend()));
+}

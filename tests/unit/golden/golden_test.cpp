@@ -17,6 +17,7 @@ namespace {
 const fs::path golden_directory = KVILT_GOLDEN_DIR;
 const std::string by_0_1_0 = "v1"; // never change these files
 const std::string by_0_6_0 = "v6"; // only the stores whose format has changed since
+const std::string by_0_9_0 = "v9"; // groups of 16 entries
 const std::string by_today = "present";
 
 const std::string on_purpose =
@@ -211,7 +212,10 @@ TEST_CASE("the golden store with erased ranges is readable even after a compacti
 }
 
 TEST_CASE("the golden store with prefix-compressed keys is readable") {
-    const auto world = copy_of(by_today, "urls");
+    std::string writer = by_today;
+    SUBCASE("as written today") {}
+    SUBCASE("as written by 0.9.0") { writer = by_0_9_0; }
+    const auto world = copy_of(writer, "urls");
     auto store = golden::Tree::open("urls", {}, world->environment()).value();
     const Pairs wanted = expected("urls");
     for (const auto& [key, value] : wanted) CHECK(store.get(key).value() == value);

@@ -21,8 +21,8 @@ Records with_prefix(std::size_t prefix_bytes, std::size_t count, std::size_t val
 }
 
 struct Built {
-    explicit Built(const Records& records) {
-        BlockBuilder builder(256_KiB);
+    explicit Built(const Records& records, GroupSize group_size = GroupSize::longest) {
+        BlockBuilder builder(256_KiB, group_size);
         for (const OwnedRecord& record : records) builder.add(record.record());
         BlockTrailer trailer;
         body = builder.finish(trailer);
@@ -102,6 +102,73 @@ TEST_CASE("entries are grouped only where their keys share a long prefix that is
     CHECK(Built(with_prefix(GroupReader::key_bytes_max - 1, 40)).count == 3);
     CHECK(Built(with_prefix(GroupReader::key_bytes_max, 40)).count == 40);
     CHECK(Built(with_prefix(60, 16)).body.size() == 176); // 16 whole entries would take 1,312 bytes
+}
+
+TEST_CASE("a balanced group ends once it is four times as large as a new restart point") {
+    CHECK(Built(with_prefix(30, 48, 1), GroupSize::balanced).count == 3); // 16 tiny entries never reach that size
+    CHECK(Built(with_prefix(30, 48, 40), GroupSize::balanced).count == 12);
+    CHECK(Built(with_prefix(90, 48, 40), GroupSize::balanced).count == 6);
+    CHECK(Built(with_prefix(30, 48, 40), GroupSize::longest).count == 3);
+}
+
+TEST_CASE("compare_keys and common_prefix find a difference at any position") {
+    for (std::size_t bytes = 1; bytes < 34; ++bytes)
+        for (std::size_t at = 0; at < bytes; ++at) {
+            const std::string low = std::string(at, 'k') + '\x7f' + std::string(bytes - at - 1, '\xff');
+            const std::string high = std::string(at, 'k') + '\x80' + std::string(bytes - at - 1, '\0');
+            REQUIRE(common_prefix(low, high) == at);
+            REQUIRE(compare_keys(low, high) < 0);
+            REQUIRE(compare_keys(high, low) > 0);
+            REQUIRE(compare_keys(low, low) == 0);
+            REQUIRE(compare_keys(low, low + '\0') < 0);
+        }
+}
+
+TEST_CASE("an unpadded entry is read correctly on either side of every limit of the fast path") {
+    for (const std::size_t key : {0U, 7U, 8U, 16U, 17U, 31U, 32U, 1024U, 4095U, 4096U})
+        for (const std::size_t value : {0U, 8U, 16U, 127U, 128U})
+            for (unsigned bits = 0; bits <= 56; ++bits) {
+                const OwnedRecord record{.key = std::string(key, '\xff'),
+                                         .sequence = (0xd6'a5c3'9e71'b84fULL >> (56 - bits)),
+                                         .kind = value == 0 ? Kind::tombstone : Kind::put,
+                                         .stamp = bits % 5 == 4 ? "stamp" : "",
+                                         .value = std::string(value, 'v')};
+                std::vector<char> bytes(entry::bytes<1>(record.record()));
+                entry::write<1>(bytes.data(), record.record(), bytes.size());
+                const char* const end = bytes.data() + bytes.size();
+                Record read;
+                REQUIRE(entry::read_unpadded(bytes.data(), end, read) == end);
+                REQUIRE(same(read, record));
+                REQUIRE(entry::read_unpadded(bytes.data(), end - 1, read) == nullptr);
+            }
+}
+
+TEST_CASE("a group of 255 entries is decoded although kvilt never writes one") {
+    std::string bytes("\x80\x00\xff", 3);
+    for (int n = 0; n < 255; ++n) bytes += {static_cast<char>(n % 100), 1 << 2 | 1, 0, 7, 'k'};
+    DecodedGroup group;
+    REQUIRE(group.decode({bytes.data(), bytes.data() + bytes.size()}));
+    for (std::size_t n = 1; n < 255; ++n) REQUIRE(group.next().key == std::string(n % 100 + 1, 'k'));
+    CHECK(group.is_at_last());
+}
+
+// A mapped block can change after it was verified. The sanitizers check that all accesses stay within bounds.
+TEST_CASE("decoding and searching a corrupt group is safe") {
+    for (const std::size_t prefix : {30U, 127U, 128U, 129U, 1023U}) {
+        const Records records = with_prefix(prefix, 16, 9);
+        const Built block(records);
+        std::vector<char> bytes(block.view().entry_at(0), block.view().entries_end());
+        DecodedGroup group;
+        for (char& byte : bytes)
+            for (int bit = 0; bit < 8; ++bit) {
+                byte = static_cast<char>(byte ^ (1 << bit));
+                GroupReader reader(bytes.data(), bytes.data() + bytes.size());
+                if (group.decode(reader)) REQUIRE(group.move_to_last().key.size() <= GroupReader::key_bytes_max);
+                Record found;
+                if (reader.find(records.back().key, sequence_max, found)) REQUIRE(found.key == records.back().key);
+                byte = static_cast<char>(byte ^ (1 << bit));
+            }
+    }
 }
 
 TEST_CASE("the prefix of a collection does not put its rows into groups") {

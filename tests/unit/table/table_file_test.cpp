@@ -47,12 +47,17 @@ void check_walks(const Reader& reader, const Records& records) {
     cursor.seek_first();
     for (std::size_t at = 0; at <= records.size(); ++at) {
         REQUIRE(is_at(cursor, records, at));
-        if (cursor.valid()) cursor.next();
+        if (!cursor.valid()) break;
+        const Bytes key = cursor.record().key;
+        cursor.next();
+        if (Reader::stable_records) REQUIRE(key == records[at].key); // a key survives one step
     }
     cursor.seek_last();
     for (std::size_t left = records.size(); left > 0; --left) {
         REQUIRE(is_at(cursor, records, left - 1));
+        const Bytes key = cursor.record().key;
         cursor.previous();
+        if (Reader::stable_records) REQUIRE(key == records[left - 1].key);
     }
     REQUIRE(is_at(cursor, records, records.size()));
 }

@@ -19,7 +19,6 @@
 
 namespace kvilt::table_file {
 
-inline constexpr std::size_t restarts_max = 65'535;
 inline constexpr std::size_t skip_max = 255;
 inline constexpr std::size_t expansion_max = 1024; // maximum ratio of a body's size to its stored size
 
@@ -56,10 +55,24 @@ public:
         return record;
     }
 
+    // Equals first_record(restart).key, but decodes less.
+    [[gnu::always_inline]] Bytes first_key(std::size_t restart) const noexcept {
+        const char* const at = data_ + offset(restart);
+        if (GroupReader::starts_at(at, entries_end())) return restart_point::first_key_of_group(at, entries_end());
+        Record record;
+        entry::read(at, entries_end(), record);
+        return record.key;
+    }
+
     // The group at a restart point, which is empty if the restart point is a single entry.
     GroupReader group(std::size_t restart) const noexcept {
         const char* const at = data_ + offset(restart);
         return GroupReader::starts_at(at, entries_end()) ? GroupReader(at, entries_end()) : GroupReader();
+    }
+
+    // Calls GroupReader::find() for the group at a restart point.
+    [[gnu::noinline]] bool find_in_group(std::size_t restart, Bytes key, Sequence at, Record& found) const noexcept {
+        return group(restart).find(key, at, found);
     }
 
     // Calls visit(const Record&) for every entry in order. The key is valid only during the call.
@@ -88,7 +101,7 @@ public:
     }
     std::size_t lower_bound(Bytes key, std::size_t guess) const noexcept {
         if (skip_ != 0) {
-            const Bytes prefix = first_record(std::min(guess, count() - 1)).key.substr(0, skip_);
+            const Bytes prefix = first_key(std::min(guess, count() - 1)).substr(0, skip_);
             const int order = key.substr(0, skip_).compare(prefix);
             if (order != 0) return order < 0 ? 0 : count_;
         }
@@ -99,7 +112,7 @@ public:
         while (high < count_ && head(high) == head_wanted) ++high;
         while (low < high) {
             const std::size_t middle = (low + high) / 2;
-            if (first_record(middle).key < key)
+            if (first_key(middle) < key)
                 low = middle + 1;
             else
                 high = middle;

@@ -9,43 +9,57 @@
 
 namespace kvilt::table_file {
 
+// Long groups save more space, and short groups are faster to search.
+enum class GroupSize : bool { balanced, longest };
+
 // Records must be added in ascending key order, and newest first within a key. Not thread-safe.
 //
 // An entry in a group takes longer to read than a whole one, so the builder forms a group only where keys share long
 // prefixes that make up much of their entries.
 class BlockBuilder {
 public:
-    explicit BlockBuilder(std::size_t block_bytes) noexcept : block_bytes_(block_bytes) {}
+    // `block_bytes` must not exceed 256 KiB, so that the number of restart points and their offsets fit in 16 bits.
+    explicit BlockBuilder(std::size_t block_bytes, GroupSize group_size = GroupSize::longest) noexcept
+        : block_bytes_(block_bytes), group_size_(group_size) {}
 
     bool empty() const noexcept { return restarts_.empty(); }
     std::size_t count() const noexcept { return restarts_.size(); }
     std::size_t entries_bytes() const noexcept { return entries_.size(); }
 
-    // Whether `record` can be added without exceeding the block size. An empty block accepts any record.
-    bool fits(const Record& record) const noexcept {
-        return empty() || (count() < restarts_max && entries_.size() + entry::bytes(record) +
-                                                             BlockView::tail_bytes(count() + 1) + BlockTrailer::bytes <=
-                                                         block_bytes_);
+    // A record and its size as a whole entry, so that fits() and add() need to compute the size only once.
+    struct SizedRecord {
+        [[gnu::always_inline]] SizedRecord(const Record& sized) noexcept : record(sized), bytes(entry::bytes(sized)) {}
+        const Record& record;
+        std::size_t bytes;
+    };
+
+    // Whether the record can be added without exceeding the block size. An empty block accepts any record.
+    bool fits(SizedRecord sized) const noexcept {
+        const std::size_t tail = BlockView::tail_bytes(count() + 1) + BlockTrailer::bytes;
+        return entries_.size() + sized.bytes + tail <= block_bytes_ || empty();
     }
 
     // Returns the offset of the record's restart point in the body. `is_newest` is false if the file already has a
     // version of this key. Such a record never starts a group. Otherwise the locator, which may offer the address of
     // any key with the same fingerprint, could lead a lookup to an old version.
-    [[gnu::always_inline]] std::size_t add(const Record& record, bool is_newest = true) {
-        const std::size_t size = entry::bytes(record);
+    [[gnu::always_inline]] std::size_t add(SizedRecord sized, bool is_newest = true) {
+        const Record& record = sized.record;
+        const std::size_t size = sized.bytes;
         if (group_entries_ != 0 && try_append_to_group(record, size)) return restarts_.back().at;
-        Restart restart{.at = entries_.size(), .key_bytes = record.key.size()};
-        entries_.resize_and_overwrite(restart.at + size, [&](char* entries, std::size_t) noexcept {
-            restart.key_at = static_cast<std::size_t>(entry::write(entries + restart.at, record, size) - entries);
-            return restart.at + size; // not the second argument: libstdc++ 12 passes the capacity
+        const std::size_t at = entries_.size();
+        std::size_t key_at = 0;
+        entries_.resize_and_overwrite(at + size, [&](char* entries, std::size_t) noexcept {
+            key_at = static_cast<std::size_t>(entry::write(entries + at, record, size) - entries);
+            return at + size; // not the second argument: libstdc++ 12 passes the capacity
         });
-        restarts_.push_back(restart);
+        Restart& restart = restarts_.emplace_back();
+        restart = {static_cast<std::uint32_t>(at), static_cast<std::uint32_t>(key_at), record.key.size()};
         group_entries_ = 0;
         if (record.key.size() >= shared_bytes_min && record.key.size() <= GroupReader::key_bytes_max && is_newest) {
             group_entries_ = 1;
-            group_end_ = restart.key_at + record.key.size() + record.cell.stamp.size() + record.cell.value.size();
+            group_end_ = key_at + record.key.size() + record.cell.stamp.size() + record.cell.value.size();
         }
-        return restart.at;
+        return at;
     }
 
     // The last key added, valid until the next non-const call. The block must not be empty.
@@ -76,13 +90,18 @@ private:
     // short keys, such as integers, into groups.
     static constexpr std::size_t row_prefix_bytes = 20;
     static constexpr std::size_t group_entries_max = 16; // the restart interval
+    // A balanced group ends once it is this many times as large as the cost of a new restart point, which is the shared
+    // prefix plus `restart_bytes` for the header, padding, head and offset. So restart points fall where keys share
+    // little.
+    static constexpr std::size_t group_bytes_per_restart_byte = 4;
+    static constexpr std::size_t restart_bytes = 17;
 
     bool try_append_to_group(const Record& record, std::size_t whole_bytes);
 
     // The position of a restart point and of its first key in entries_.
     struct Restart {
-        std::size_t at = 0;
-        std::size_t key_at = 0;
+        std::uint32_t at = 0;
+        std::uint32_t key_at = 0;
         std::size_t key_bytes = 0;
     };
     Bytes key_of(const Restart& restart) const noexcept {
@@ -90,6 +109,7 @@ private:
     }
 
     std::size_t block_bytes_;
+    GroupSize group_size_;
     std::string entries_;
     std::vector<Restart> restarts_;
     std::size_t group_entries_ = 0; // in the last restart point; 0 if it cannot become a group
@@ -106,8 +126,11 @@ private:
     const std::size_t benefit_min = shared_bytes_min + (is_row_key(record.key) ? row_prefix_bytes : 0);
     if (benefit < benefit_min || benefit * shared_fraction_min < whole_bytes) return false;
     Restart& restart = restarts_.back();
-    if (group_entries_ == 1) {                                          // turn the previous entry into a group
-        constexpr std::size_t inserted = GroupReader::header_bytes + 1; // and its shared length of 0
+    if (group_size_ == GroupSize::balanced && group_entries_ > 1 &&
+        group_end_ - restart.at >= group_bytes_per_restart_byte * (shared + restart_bytes))
+        return false;
+    if (group_entries_ == 1) {                                            // turn the previous entry into a group
+        constexpr std::uint32_t inserted = GroupReader::header_bytes + 1; // and its shared length of 0
         entries_.insert(restart.at, inserted, '\0');
         coding::store(entries_.data() + restart.at, group_marker);
         restart.key_at += inserted;

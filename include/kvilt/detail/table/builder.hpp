@@ -94,13 +94,15 @@ public:
 
     // Copies the record into the file. Returns Errc::invalid_argument if it is out of order or exceeds a size limit.
     Result<void> add(const Record& record) {
-        const int order =
-            properties_.entries == 0 ? 1 : record.key.compare(block_.empty() ? Bytes(key_last_) : block_.key_last());
+        const int order = properties_.entries == 0
+                              ? 1
+                              : compare_keys(record.key, block_.empty() ? Bytes(key_last_) : block_.key_last());
         KVILT_TRY(check(record, order));
-        if (!block_.fits(record)) KVILT_TRY(write_block());
+        const BlockBuilder::SizedRecord sized(record);
+        if (!block_.fits(sized)) KVILT_TRY(write_block());
         if (block_.empty() && index_.blocks() > 0)
             separator_ = record.key.substr(0, common_prefix(key_last_, record.key) + 1);
-        const std::uint64_t address = address_ + block_.add(record, order != 0);
+        const std::uint64_t address = address_ + block_.add(sized, order != 0);
         if (order != 0) {
             filter_.add(hash_key(record.key), address / entry_unit);
         } else {
@@ -138,12 +140,15 @@ public:
 
 private:
     static constexpr std::size_t default_block_bytes = Compression::kind == compression::Kind::none ? 4_KiB : 16_KiB;
+    // Whoever compresses blocks has chosen space over speed.
+    static constexpr GroupSize group_size =
+        Compression::kind == compression::Kind::none ? GroupSize::balanced : GroupSize::longest;
 
     TableBuilder(std::uint64_t identity, std::uint64_t number, std::size_t block_bytes, OutputFile output)
-        : identity_(identity), number_(number), output_(std::move(output)), block_(block_bytes) {}
+        : identity_(identity), number_(number), output_(std::move(output)), block_(block_bytes, group_size) {}
 
     // `order` is the result of comparing the record's key with the previous key.
-    Result<void> check(const Record& record, int order) const {
+    [[gnu::always_inline]] Result<void> check(const Record& record, int order) const {
         const Cell& cell = record.cell;
         if (record.key.size() > key_bytes_max + key_prefix_bytes_max || cell.value.size() > value_bytes_max ||
             cell.stamp.size() > stamp_bytes_max || record.sequence > sequence_max)

@@ -59,7 +59,8 @@ public:
         return load_now();
     }
 
-    // Finds the newest version of `key` at or below `at`, which may be a tombstone. `hash` is hash_key(key).
+    // Finds the newest version of `key` at or below `at`, which may be a tombstone. `hash` is hash_key(key). The
+    // contents of `found` are unspecified unless the result is true.
     Result<bool> find(Bytes key, std::uint64_t hash, Sequence at, Found& found) const {
         KVILT_TRY(load());
         if constexpr (can_page_filter)
@@ -246,18 +247,18 @@ private:
         requires Filter::locates
     {
         Result<void> read;
-        Record record;
+        Record& record = found.record;
         const bool hit = filter_->find(hash, [&](std::uint64_t address) {
             blocks_.prefetch(parts_, address * entry_unit);
-            read = blocks_.entry(parts_, address * entry_unit, key, record, found.pin);
-            return !read || record.key == key;
+            auto entry = blocks_.entry(parts_, address * entry_unit, key, record, found.pin);
+            if (entry) [[likely]]
+                return coding::equal(record.key, key);
+            read = std::move(entry);
+            return true;
         });
         if (!read) return std::unexpected(std::move(read).error());
         if (!hit) return false;
-        if (record.sequence <= at) {
-            found.record = record;
-            return true;
-        }
+        if (record.sequence <= at) return true;
         return parts_.footer.single_version ? Result<bool>(false) : find_by_index(key, at, found);
     }
 
@@ -284,7 +285,7 @@ private:
         for (std::size_t number = first; number < parts_.index.blocks(); ++number) {
             KVILT_TRY_ASSIGN(block, blocks_.block(parts_, number, found.pin));
             const auto in_group = [&](std::size_t restart) {
-                return parts_.footer.has_groups() && block.group(restart).find(key, at, found.record);
+                return parts_.footer.has_groups() && block.find_in_group(restart, key, at, found.record);
             };
             std::size_t restart = number == first ? block.lower_bound(key) : 0;
             if (restart > 0 && in_group(restart - 1)) return true;

@@ -4,9 +4,7 @@
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/detail/table/reader.hpp>
 
-#include <array>
 #include <bit>
-#include <memory>
 #include <vector>
 
 namespace kvilt::table_file {
@@ -15,14 +13,21 @@ namespace kvilt::table_file {
 // block in memory. After an error, valid() is false and status() returns the error until the next seek. The reader must
 // outlive the cursor. Not thread-safe.
 //
-// Inside a group, the current key is in the cursor's own buffer, which every move overwrites. Groups can be decoded
-// only forwards, so a step backwards decodes the group again from its start.
+// A prefix-compressed key is rebuilt in the cursor's own memory, where it survives one call of next() or previous().
+// See DecodedGroup.
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression, reads::ReadsPolicy Reads,
           ThreadsTag Threads>
 class TableReader<Filter, Compression, Reads, Threads>::Cursor {
 public:
     explicit Cursor(const TableReader& reader, reads::CacheUse use = reads::CacheUse::fill) noexcept
         : reader_(&reader), use_(use) {}
+
+    // Continues with another file, and must be followed by a seek. If that is seek_first(), the last key stays valid.
+    void switch_to(const TableReader& reader) noexcept {
+        reader_ = &reader;
+        valid_ = false;
+        status_ = {};
+    }
 
     // Moves to the newest version of the first key >= `key`.
     void seek(Bytes key) {
@@ -44,7 +49,9 @@ public:
     void seek_block(Bytes key) {
         if (number_ == no_position || !open_block(number_)) return;
         at_ = block_.guess(key);
-        block_.prefetch(std::min(at_, block_.count() - 1));
+        // If the key is in a group, that group usually starts before the guess.
+        const bool is_before = reader_->parts_.footer.has_groups() && at_ > 0;
+        block_.prefetch(is_before ? at_ - 1 : std::min(at_, block_.count() - 1));
         valid_ = true; // provisional until seek_entry()
     }
     void seek_entry(Bytes key) {
@@ -77,20 +84,26 @@ public:
     }
 
     void next() {
+        if (in_group_) [[unlikely]] {
+            if (group_.is_at_last()) return leave_group_forwards();
+            record_ = group_.next();
+            return;
+        }
         prefetch_ahead(prefetch_distance_);
-        if (in_group_) [[unlikely]]
-            next_in_group();
-        else if (at_ + 1 < block_.count()) [[likely]]
+        if (at_ + 1 < block_.count()) [[likely]]
             position_at(at_ + 1, end_); // entries are contiguous
         else
             open_next_block(number_ + 1);
     }
 
     void previous() {
+        if (in_group_) [[unlikely]] {
+            if (group_.is_at_first()) return leave_group_backwards();
+            record_ = group_.previous();
+            return;
+        }
         prefetch_ahead(-prefetch_distance_);
-        if (in_group_) [[unlikely]]
-            previous_in_group();
-        else if (at_ > 0)
+        if (at_ > 0)
             position_at_last(at_ - 1);
         else
             open_previous_block();
@@ -114,12 +127,6 @@ public:
     Result<void> status() const { return status_; }
 
 private:
-    // Allocated for the first group, so that scans of other files stay small and cheap to create.
-    struct Group {
-        GroupReader reader;
-        std::array<char, GroupReader::key_bytes_max> key;
-    };
-
     // The prefetch distance: 1 KiB or four average entries, whichever is larger. Hardware prefetchers stop at page
     // boundaries, so the cursor prefetches explicitly. Blocks are contiguous, so this also reaches the next block in
     // time.
@@ -127,11 +134,12 @@ private:
         constexpr std::ptrdiff_t least = 1024;
         return std::max(least, 4 * (block.entries_end() - block.entry_at(0)) / static_cast<int>(block.count()));
     }
+    static constexpr std::size_t group_lines = 6; // the cache lines of a typical group
     static constexpr std::size_t no_position = ~std::size_t{0};
-    void prefetch_ahead(std::ptrdiff_t distance) const noexcept {
+    [[gnu::always_inline]] void prefetch_ahead(std::ptrdiff_t distance, std::size_t lines = 3) const noexcept {
         const auto there =
             reinterpret_cast<std::uintptr_t>(record_.cell.value.data()) + static_cast<std::uintptr_t>(distance);
-        prefetch_lines(there, 3); // may point past the end of the file
+        prefetch_lines(there, lines); // may point past the end of the file
     }
 
     [[gnu::noinline]] void open_next_block(std::size_t number) {
@@ -210,7 +218,7 @@ private:
     void position_at_last(std::size_t at) {
         position_at(at);
         if (in_group_) [[unlikely]]
-            while (valid_ && group_->reader.has_next()) read_from_group();
+            record_ = group_.move_to_last();
     }
     void position_at(std::size_t at) { position_at(at, block_.entry_at(block_.offset(at))); }
     [[gnu::always_inline]] void position_at(std::size_t at, const char* entry) {
@@ -228,35 +236,38 @@ private:
 
     // Moves to the first entry of the group at at_, or fails if there is no group.
     [[gnu::noinline]] void open_group() {
-        if (group_ == nullptr) group_.reset(new Group);
-        group_->reader = block_.group(at_);
-        in_group_ = true;
-        read_from_group();
+        valid_ = in_group_ = false; // decode() may throw
+        if (!group_.decode(block_.group(at_))) return report_changed_entry();
+        valid_ = in_group_ = true;
+        record_ = group_.record();
     }
-    void read_from_group() {
-        valid_ = group_->reader.next(record_, group_->key.data());
-        if (!valid_) [[unlikely]] // the entry was valid when its block was verified
-            status_ = reader_->parts_.damaged(reader_->parts_.index.place(number_).offset,
-                                              "an entry changed after its block was verified");
+    [[gnu::cold, gnu::noinline]] void report_changed_entry() {
+        status_ = reader_->parts_.damaged(reader_->parts_.index.place(number_).offset,
+                                          "an entry changed after its block was verified");
     }
-    [[gnu::noinline]] void next_in_group() {
-        if (group_->reader.has_next()) return read_from_group();
+    [[gnu::noinline]] void leave_group_forwards() {
+        prefetch_ahead(prefetch_distance_, group_lines);
         in_group_ = false;
-        at_ + 1 < block_.count() ? position_at(at_ + 1) : open_next_block(number_ + 1);
+        if (at_ + 1 == block_.count()) return open_next_block(number_ + 1);
+        is_group(++at_) ? open_group() : position_at(at_);
     }
-    [[gnu::noinline]] void previous_in_group() {
-        const std::size_t wanted = group_->reader.entries_read() - 1;
+    [[gnu::noinline]] void leave_group_backwards() {
+        prefetch_ahead(-prefetch_distance_, group_lines);
         in_group_ = false;
-        if (wanted == 0) return at_ > 0 ? position_at_last(at_ - 1) : open_previous_block();
-        for (open_group(); valid_ && group_->reader.entries_read() < wanted;) read_from_group();
+        if (at_ == 0) return open_previous_block();
+        is_group(--at_) ? open_group() : position_at(at_);
+        if (in_group_) record_ = group_.move_to_last();
     }
+    bool is_group(std::size_t at) const noexcept { return block_.group(at).has_next(); }
+
     // Moves to the first entry >= `key` in the group at the restart point `at`, or fails. Returns false instead if
     // there is no group or all its keys are smaller; the caller must then position the cursor.
     [[gnu::noinline]] bool seek_in_group(std::size_t at, Bytes key) {
-        if (!block_.group(at).has_next()) return false;
+        if (!is_group(at)) return false;
         at_ = at;
-        for (open_group(); valid_ && record_.key < key; read_from_group()) {
-            if (group_->reader.has_next()) continue;
+        for (open_group(); valid_ && record_.key < key; record_ = group_.next()) {
+            if (!group_.is_at_last()) continue;
+            group_.swap_buffers();
             in_group_ = false;
             return false;
         }
@@ -279,7 +290,7 @@ private:
     std::size_t blocks_walked_ = 0; // blocks crossed since the last seek
     std::size_t at_ = 0;            // the current restart point
     const char* end_ = nullptr;     // the end of the current entry, unless it is in a group
-    std::unique_ptr<Group> group_{};
+    DecodedGroup group_{};
     Record record_{};
     std::size_t peeked_at_ = no_position; // the restart point that peek_next() decoded
     const char* peeked_end_ = nullptr;

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/storage/record.hpp>
+#include <kvilt/detail/core/coding.hpp>
 
 #include <algorithm>
 #include <string>
@@ -28,7 +29,8 @@ public:
     Result<void> process(const Record& record, Oldest&& oldest, Emit&& emit) {
         const std::size_t stripe = stripe_of(record.sequence);
         if (!same_key(record.key)) {
-            key_.assign(record.key);
+            if (key_.size() != record.key.size()) key_.resize(record.key.size()); // cheaper than assign()
+            std::copy(record.key.begin(), record.key.end(), key_.data());
             started_ = true;
             holding_ = false; // drop any held tombstone, since no older version of its key was kept
         } else if (stripe == stripe_) {
@@ -47,7 +49,7 @@ public:
     }
 
     // Whether `key` equals the key of the last record processed.
-    bool same_key(Bytes key) const noexcept { return started_ && key == key_; }
+    bool same_key(Bytes key) const noexcept { return started_ && coding::equal(key, key_); }
 
 private:
     // The number of snapshots below `sequence`.

@@ -85,7 +85,10 @@ private:
             cursor_.reset();
             return false;
         }
-        if (!cursor_ || place_ != place) cursor_.emplace(*files_[place].reader, use_);
+        if (!cursor_)
+            cursor_.emplace(*files_[place].reader, use_);
+        else if (place_ != place)
+            cursor_->switch_to(*files_[place].reader); // a new cursor would free the last key
         place_ = place;
         return true;
     }

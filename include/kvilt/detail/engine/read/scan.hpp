@@ -119,23 +119,9 @@ private:
         else
             return true;
     }
-    // Holds bytes that must survive the next step of the merge. They are copied unless records are stable.
+    // Holds bytes that must survive the next step of the merge. They are copied unless records are stable. Even then,
+    // a key survives only one step, because it may be prefix-compressed.
     using Held = std::conditional_t<stable_records(), Bytes, std::string>;
-
-    // Sets key_ to the record's key, so that it survives the next steps of the merge.
-    [[gnu::always_inline]] void hold_key(const Record& record) {
-        if constexpr (P::tables && stable_records()) {
-            if (!detail::has_inline_key(record)) [[unlikely]] {
-                key_ = copy_key(record.key);
-                return;
-            }
-        }
-        key_ = record.key;
-    }
-    [[gnu::noinline]] Bytes copy_key(Bytes key) {
-        key_copy_.assign(key.begin(), key.end());
-        return {key_copy_.data(), key_copy_.size()};
-    }
 
     // Compares the last eight bytes first, because adjacent keys usually share a prefix.
     [[gnu::always_inline]] static bool keys_equal(Bytes a, Bytes b) noexcept {
@@ -366,11 +352,9 @@ private:
     // Moves past all versions of the current key, and returns the result of fetch().
     [[gnu::always_inline]] bool skip_key() {
         Bytes key = record_->key;
-        if (!stable_records() || (P::tables && !detail::has_inline_key(*record_))) { // advancing may overwrite the key
-            hold_key(*record_);
-            key = key_;
-        }
+        if constexpr (!stable_records()) key = key_ = key; // advancing may free the key's bytes
         do {
+            if constexpr (stable_records()) key = record_->key;
             merge_.next();
             if (!fetch()) return false;
         } while (P::tables && keys_equal(record_->key, key));
@@ -381,7 +365,7 @@ private:
     // We only know that a version was the last after the merge has moved past it, so its key and value are saved.
     bool next_backwards() {
         for (std::size_t erased = 0; merge_.valid(); count_erased(erased)) {
-            hold_key(merge_.record());
+            key_ = merge_.record().key;
             if (Bytes(key_) < range_.from) return false;
             if (skip_rows(key_)) continue;
             bool live = false;
@@ -394,6 +378,7 @@ private:
                     reverse_source_ = record.cell.stamp.data();
                     if (live && (P::Conflict::stamp_bytes != 0 || P::expires)) stamp_ = record.cell.stamp;
                 }
+                if constexpr (P::tables && stable_records()) key_ = record.key;
                 merge_.previous();
             } while (merge_.valid() && keys_equal(merge_.record().key, key_));
             if (!merge_.status()) return false;
@@ -462,7 +447,6 @@ private:
     const Record* record_ = nullptr; // points into merge_; valid until its next step
     Record hidden_{};                // a stand-in for a record that a range tombstone hides
     Held key_{};
-    std::vector<char> key_copy_{}; // may back key_; unlike a short string, it stays in place when the scan is moved
     Held value_{};
     Held stamp_{};
     const char* reverse_source_ = nullptr; // the address of value_'s stamp; never dereferenced

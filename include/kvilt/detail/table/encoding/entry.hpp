@@ -19,10 +19,25 @@ inline constexpr std::uint16_t group_marker = 0x0080;
 inline std::size_t common_prefix(Bytes a, Bytes b) noexcept {
     const std::size_t limit = std::min(a.size(), b.size());
     std::size_t at = 0;
-    for (; at + 8 <= limit; at += 8)
-        if (coding::load<std::uint64_t>(a.data() + at) != coding::load<std::uint64_t>(b.data() + at)) break;
+    for (; at + 8 <= limit; at += 8) {
+        const auto different = coding::load<std::uint64_t>(a.data() + at) ^ coding::load<std::uint64_t>(b.data() + at);
+        if (different != 0) return at + static_cast<unsigned>(std::countr_zero(different)) / 8;
+    }
     while (at < limit && a[at] == b[at]) ++at;
     return at;
+}
+
+// Has the sign of a.compare(b). Most adjacent keys differ within 16 bytes, which this compares without a call.
+[[gnu::always_inline]] inline int compare_keys(Bytes a, Bytes b) noexcept {
+    if (a.size() >= 16 && b.size() >= 16) {
+        auto left = coding::load<std::uint64_t>(a.data()), right = coding::load<std::uint64_t>(b.data());
+        if (left == right) {
+            left = coding::load<std::uint64_t>(a.data() + 8);
+            right = coding::load<std::uint64_t>(b.data() + 8);
+        }
+        if (left != right) return coding::byte_swap(left) < coding::byte_swap(right) ? -1 : 1;
+    }
+    return a.compare(b);
 }
 
 inline bool zeros(Bytes bytes) noexcept {
@@ -36,7 +51,15 @@ inline bool zeros(Bytes bytes) noexcept {
 namespace entry {
 
 inline constexpr std::size_t varint_bytes(std::uint64_t value) noexcept {
-    return (static_cast<std::size_t>(std::bit_width(value | 1)) + 6) / 7;
+    return (static_cast<std::size_t>(std::bit_width(value | 1)) * 9 + 64) / 64; // divides by 7 and rounds up
+}
+
+// Copies `bytes` and returns the end of the copy. 8 to 16 bytes, the usual size of a key, need no call.
+[[gnu::always_inline]] inline char* put_bytes(char* to, Bytes bytes) noexcept {
+    if (bytes.size() < 8 || bytes.size() > 16) return std::copy(bytes.begin(), bytes.end(), to);
+    std::memcpy(to, bytes.data(), 8);
+    std::memcpy(to + bytes.size() - 8, bytes.data() + bytes.size() - 8, 8);
+    return to + bytes.size();
 }
 
 // The encoded size of `record`, including padding.
@@ -59,9 +82,9 @@ template <std::size_t alignment = entry_unit>
     to = coding::put_varint(to, record.sequence);
     if (!cell.stamp.empty()) to = coding::put_varint(to, cell.stamp.size());
     const char* const key = to;
-    to = std::copy(record.key.begin(), record.key.end(), to);
+    to = put_bytes(to, record.key);
     to = std::copy(cell.stamp.begin(), cell.stamp.end(), to);
-    std::copy(cell.value.begin(), cell.value.end(), to);
+    put_bytes(to, cell.value);
     return key;
 }
 
@@ -138,30 +161,51 @@ template <std::size_t alignment>
 
 // Decodes the entry at `at` into `record`. Returns the end of the entry, including padding, or null if the entry is
 // malformed or a group starts at `at`. Never reads at or past `limit`, so it is safe on corrupt input.
-template <std::size_t alignment = entry_unit>
 [[gnu::always_inline]] inline const char* read(const char* at, const char* limit, Record& record) noexcept {
     if (limit - at < std::ptrdiff_t{entry_unit}) [[unlikely]]
-        return read_any<alignment>(at, limit, record);
-    std::uint64_t word = coding::load<std::uint64_t>(at);
-    std::size_t key = word >> 2 & 0x1f;
-    std::size_t dropped = 0;
-    if (alignment == 1 && (word & 0x8080) == 0x80) {
-        // Groups have long keys. Reduce a two-byte key length to its flags, and shift in a byte that ends no varint.
-        key |= word >> 3 & 0xfe0;
-        word = (word >> 16 << 8) | (word & 3) | std::uint64_t{0x80} << 56;
-        dropped = 1;
-    }
+        return read_any<entry_unit>(at, limit, record);
+    const std::uint64_t word = coding::load<std::uint64_t>(at);
     if (!ShortHeader::fits(word)) [[unlikely]]
-        return read_any<alignment>(at, limit, record);
+        return read_any<entry_unit>(at, limit, record);
     const ShortHeader header(word);
-    const std::size_t bytes = round_up(dropped + header.bytes + key + header.value, alignment);
+    const std::size_t key = word >> 2 & 0x1f;
+    const std::size_t bytes = round_up(header.bytes + key + header.value, entry_unit);
     if (bytes > static_cast<std::size_t>(limit - at)) [[unlikely]]
         return nullptr;
-    const char* const data = at + dropped + header.bytes;
+    const char* const data = at + header.bytes;
     record.key = {data, key};
     record.sequence = header.sequence;
     record.cell = {static_cast<Kind>(word & 1), {data + key, 0}, {data + key, header.value}};
     return at + bytes;
+}
+
+// Like read(), for an entry in a group, which has no padding. Its key length takes one or two bytes at random, so the
+// fast path handles both without a branch. It takes values of less than 128 bytes and sequence numbers below 2^35.
+[[gnu::always_inline]] inline const char* read_unpadded(const char* at, const char* limit, Record& record) noexcept {
+    if (limit - at >= 8) [[likely]] {
+        const std::uint64_t word = coding::load<std::uint64_t>(at);
+        const std::uint64_t wide = word >> 7 & 1;    // whether the key length has a second byte
+        const std::uint64_t rest = word >> 8 * wide; // begins with the key length's last byte
+        const std::uint64_t ends = ~rest & 0x0080'8080'8080'0000;
+        if (((word & 2) | (rest & 0x8080)) == 0 && ends != 0) [[likely]] {
+            const std::size_t key = (word >> 2 & 0x1f) | (word >> 3 & 0xfe0 & (0 - wide));
+            const std::size_t value = rest >> 8 & 0x7f;
+            const std::size_t header = wide + 1 + static_cast<unsigned>(std::countr_zero(ends)) / 8;
+            if (header + key + value > static_cast<std::size_t>(limit - at)) [[unlikely]]
+                return nullptr;
+            const std::uint64_t of_7 = (rest & (ends ^ (ends - 1))) >> 16;
+            const std::uint64_t of_14 = (of_7 & 0x7f'007f'007f) | (of_7 >> 1 & 0x3f80'3f80);
+            const char* const data = at + header;
+            record.key = {data, key};
+            record.sequence = (of_14 & 0x3fff) | (of_14 >> 2 & 0x0fff'c000) | of_14 >> 32 << 28;
+            record.cell = {static_cast<Kind>(word & 1), {data + key, 0}, {data + key, value}};
+            return data + key + value;
+        }
+    }
+    Record copy; // so that `record` can stay in registers
+    const char* const end = read_any<1>(at, limit, copy);
+    record = copy;
+    return end;
 }
 
 // Whether a decoded entry's padding is all zeros. `end` is the pointer that read() returned.
