@@ -99,11 +99,12 @@ public:
     }
 
     void scan(Bytes from, Direction direction, std::size_t count, ScanTotals& sum) override {
-        const auto add = [&](auto&& entries) {
-            for (const auto& [key, value] : entries) {
-                if (count-- == 0) return;
+        if (count == 0) return;
+        const auto add = [&](const auto& query) {
+            must(query.for_each([&](const std::string& key, const std::string& value) {
                 sum.add(key, value);
-            }
+                return --count == 0 ? kvilt::Visit::stop : kvilt::Visit::more;
+            }));
         };
         if (direction == Direction::forward) return add(map_.query().from(from));
         from.empty() ? add(map_.query().reverse()) : add(map_.query().between(Bytes(), from).reverse());
