@@ -264,6 +264,12 @@ public:
     /// @retval Errc::not_found The path does not exist.
     /// @retval Errc::io The path could not be examined.
     KVILT_DECL virtual Result<FileId> identify(const std::string& path) const;
+    /// Estimates the free space, in bytes, of the disk that holds `directory`. The default returns the largest value
+    /// of the type, which means that the free space is unknown.
+    ///
+    /// A store with SSTables uses the estimate to reject puts while the disk still has room for a flush or compaction.
+    /// It confirms a low estimate with File::reserve(), so an estimate that is too low rejects no writes.
+    virtual std::uint64_t free_bytes([[maybe_unused]] const std::string& directory) const { return ~std::uint64_t{0}; }
 };
 
 /// Returns whether `path` is `directory` itself or a path inside it. The paths are compared as strings, without

@@ -35,6 +35,9 @@ public:
     /// With table::Lsm, this flushes the memtables and merges all SSTables into one sorted run. Without SSTables, it
     /// cleans every log segment, and writers are blocked in the meantime. Data that a snapshot can still see is kept.
     ///
+    /// If the disk has no room for the merge, a store with a WAL and at least 4 MiB of data rewrites one SSTable at a
+    /// time instead. This reclaims the same records, but leaves the sorted runs separate.
+    ///
     /// @retval Errc::read_only The store was opened read-only, or an earlier failure has stopped writes. See resume().
     /// @retval Errc::full There is not enough space for the rewritten data.
     /// @retval Errc::io A file operation failed.

@@ -165,6 +165,9 @@ struct TableStats {
 ///   covered by a range tombstone, and the tombstones that cover nothing in the remaining files.
 /// - `std::uint64_t hidden_bytes(const Version&, const RangeTombstone&) const` estimates the bytes that a range
 ///   tombstone covers.
+/// - `Result<TableEdit> purge(std::uint64_t number, snapshots, const RangeTombstonesPtr&)` rewrites one file within its
+///   run, without the records that no reader can see. The engine calls it when the disk has no room for a merge.
+/// - `std::uint64_t largest_file_bytes(const Version&) const` returns the most disk space that `purge()` needs.
 /// - `std::uint64_t merge_after_reads() const` returns the number of lookups between calls to `plan_for_reads()`, or 0
 ///   to disable those calls.
 /// - `std::uint64_t debt_bytes(const Version&) const` returns the number of bytes that are overdue for compaction. The

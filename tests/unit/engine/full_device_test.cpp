@@ -5,6 +5,7 @@
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"
+#include <map>
 #include <optional>
 #include <string>
 
@@ -109,4 +110,222 @@ TEST_CASE("power loss on a full disk loses no synced key and the store still acc
         REQUIRE(why(store.erase(std::to_string(erased))) == "");
         if (erased % 250 == 249) REQUIRE(why(store.compact()) == "");
     }
+}
+
+// ---- Stores with SSTables
+
+namespace {
+
+using test_stores::SharedFeedTree;
+using test_stores::Tree;
+
+// Fills a disk with keys in scattered order, so that every run spans all keys and no merge of the runs fits. The worker
+// runs only in run_pending().
+template <class S>
+struct FullTree {
+    using Model = std::map<std::string, int>; // each key and the number of the put that wrote its value
+
+    FullTree() { fill(); }
+
+    static typename S::Options options() {
+        return {.memtable = {.bytes_max = 1_MiB}, .table = {.file_bytes_max = 1_MiB, .level_bytes_base = 4_MiB}};
+    }
+    static std::string key(int number) { return std::to_string(100'000 + number); }
+    static std::string value_of(int put) { return std::to_string(put) + std::string(4000, 'v'); }
+
+    // Writes new keys until the disk is full, and returns their number.
+    int fill() {
+        for (const int first = puts;; ++puts) {
+            if (puts % 64 == 0) world.run_pending();
+            const std::string next = key(static_cast<int>(std::int64_t{puts} * 7919 % 100'000));
+            if (const auto put = store.put(next, value_of(puts)); !put) {
+                REQUIRE(put.error() == Errc::full);
+                return puts - first;
+            }
+            model[next] = puts;
+        }
+    }
+
+    void erase_every(std::size_t step) {
+        std::size_t seen = 0;
+        std::erase_if(model, [&](const auto& entry) {
+            if (seen++ % step != 0) return false;
+            REQUIRE(why(store.erase(entry.first)) == "");
+            return true;
+        });
+    }
+    void erase_range(int from, int to) {
+        REQUIRE(why(store.erase_range({key(from), key(to)})) == "");
+        model.erase(model.lower_bound(key(from)), model.lower_bound(key(to)));
+    }
+
+    void reopen() {
+        REQUIRE(why(store.close()) == "");
+        store = S::open("store", options(), world.environment()).value();
+    }
+    void let_another_program_take_the_rest() {
+        world.run_pending();
+        world.set_capacity(world.used_bytes());
+    }
+
+    template <class Readable>
+    static bool holds(const Readable& from, const Model& expected) {
+        auto next = expected.begin();
+        for (const auto& [name, stored] : from.scan()) {
+            if (next == expected.end() || name != next->first || stored != value_of(next->second)) return false;
+            ++next;
+        }
+        return next == expected.end();
+    }
+
+    MemoryWorld world{{.capacity_bytes = 14_MiB, .file_bytes_max = 16_MiB}};
+    S store = S::open("store", options(), world.environment()).value();
+    Model model{};
+    int puts = 0;
+};
+
+} // namespace
+
+TEST_CASE_TEMPLATE("an LSM store that has filled its disk erases, compacts and writes again", S, Tree, SharedFeedTree) {
+    FullTree<S> full;
+    const std::size_t filled = full.model.size();
+    REQUIRE(filled * 4000 > 9_MiB);
+    for (int round = 0; round < 6; ++round) {
+        INFO("round ", round);
+        if (round % 3 == 1) full.reopen();
+        if (round % 2 == 0)
+            full.erase_every(5);
+        else
+            full.erase_range(round * 10'000, round * 10'000 + 25'000);
+        if (round % 3 == 2) full.reopen();
+        REQUIRE(why(full.store.compact()) == "");
+        CHECK(full.store.stats().table_entries == full.model.size());
+        CHECK(full.fill() > 0);
+        CHECK(full.model.size() > filled * 9 / 10);
+        REQUIRE(full.holds(full.store, full.model));
+    }
+    CHECK(full.store.verify().has_value());
+}
+
+TEST_CASE("erases on a full disk never use up the room that compact() needs") {
+    FullTree<Tree> full;
+    for (int absent = 0; absent < 3000; ++absent) { // three times the free space
+        if (absent % 700 == 0) full.reopen();
+        REQUIRE(why(full.store.erase(std::string(1000, '1') + std::to_string(absent))) == "");
+    }
+    full.erase_every(3);
+    REQUIRE(why(full.store.compact()) == "");
+    CHECK(full.fill() > 500);
+    CHECK(full.holds(full.store, full.model));
+}
+
+TEST_CASE_TEMPLATE("erasing a range frees a disk that another program has filled", S, Tree, SharedFeedTree) {
+    FullTree<S> full;
+    full.erase_every(8);
+    full.store.compact().value();
+    for (const char* key : {"a", "b"}) full.store.put(key, std::string(300_KiB, 'v')).value(); // too much to flush
+    for (const char* key : {"a", "b"}) full.store.erase(key).value();
+    full.let_another_program_take_the_rest();
+    full.fill();
+    full.erase_range(20'000, 70'000);
+    REQUIRE(why(full.store.compact()) == "");
+    CHECK(full.fill() > 500);
+    CHECK(full.holds(full.store, full.model));
+}
+
+TEST_CASE("a store that is reopened with several unflushed memtables has room to flush them") {
+    FullTree<test_stores::SharedTree> full;
+    const auto put = [&full] { return full.store.put(std::to_string(900'000'000 + ++full.puts), full.value_of(0)); };
+    full.world.set_capacity(memory::unlimited);
+    full.store.compact().value();
+    while (full.store.stats().frozen_memtables < 2) put().value();
+    full.world.set_capacity(full.world.used_bytes() + 2_MiB);
+    for (int more = 0; more < 150; ++more) REQUIRE(why(put()) == ""); // more than one segment
+    full.reopen();
+    CHECK(why(full.store.flush()) == "");
+}
+
+TEST_CASE("erased keys stay erased if compact() has no room to rewrite their SSTables") {
+    FullTree<Tree> full;
+    full.store.compact().value();
+    full.let_another_program_take_the_rest();
+    full.erase_every(50);
+    const Result<void> compacted = full.store.compact();
+    REQUIRE(!compacted.has_value());
+    CHECK(compacted.error() == Errc::full);
+    CHECK(full.store.stats().table_tombstones > 0);
+    CHECK(full.holds(full.store, full.model));
+    full.world.set_capacity(full.world.used_bytes() + 1200_KiB); // room for one SSTable
+    REQUIRE(why(full.store.compact()) == "");
+    CHECK(full.store.stats().table_entries == full.model.size());
+}
+
+TEST_CASE("compact() on a full disk keeps what a snapshot sees") {
+    FullTree<Tree> full;
+    full.erase_every(7);
+    {
+        const auto snapshot = full.store.snapshot();
+        const auto seen = full.model;
+        full.erase_every(3);
+        full.erase_range(0, 30'000);
+        REQUIRE(why(full.store.compact()) == "");
+        CHECK(full.holds(snapshot, seen));
+        CHECK(full.holds(full.store, full.model));
+    }
+    REQUIRE(why(full.store.compact()) == "");
+    CHECK(full.store.stats().table_entries == full.model.size());
+    CHECK(full.holds(full.store, full.model));
+}
+
+TEST_CASE("power loss at any step of compact() on a full disk loses nothing, and compact() can be repeated") {
+    for (const bool by_another_program : {false, true}) {
+        FullTree<Tree> full;
+        full.erase_every(7);
+        full.store.sync().value();
+        const auto before = full.model;
+        if (by_another_program) full.let_another_program_take_the_rest();
+        full.erase_range(20'000, 70'000); // not synced, so it may be lost, but only as a whole
+        std::uint64_t steps = 0;
+        full.world.on_call([&](const Call& call) {
+            if (!call.done || (call.kind != CallKind::sync && call.kind != CallKind::remove)) return;
+            ++steps;
+            INFO("step ", steps, " at ", call.path);
+            const auto next = full.world.crash(CrashChoice::seeded(steps, steps % 2 == 0 ? 0 : 50));
+            if (next->files().free_bytes("store") < 64_KiB) // deleted files may be back, and open() needs a manifest
+                next->set_capacity(next->used_bytes() + 64_KiB);
+            auto again = Tree::open("store", full.options(), next->environment()).value();
+            REQUIRE((full.holds(again, full.model) || full.holds(again, before)));
+            if (steps % 4 != 0) return;
+            REQUIRE(why(again.erase_range({full.key(20'000), full.key(70'000)})) == "");
+            REQUIRE(why(again.compact()) == "");
+            CHECK(again.put("new", "value").has_value());
+        });
+        REQUIRE(why(full.store.compact()) == "");
+        full.world.on_call({});
+        CHECK(full.store.stats().runs > 1); // the merge did not fit
+    }
+}
+
+TEST_CASE("an LSM store opens after a crash even if another program has filled the disk") {
+    FullTree<Tree> full;
+    const auto next = full.world.kill();
+    next->set_capacity(next->used_bytes());
+    const auto again = Tree::open("store", full.options(), next->environment());
+    REQUIRE(again.has_value());
+    CHECK(full.holds(*again, full.model));
+}
+
+TEST_CASE("an LSM store reserves space only once it is large and is written to") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    const auto reserved = [&] { return world.contents("store/ballast").value_or("").size(); };
+    auto store = Tree::open("store", FullTree<Tree>::options(), world.environment()).value();
+    for (int key = 0; key < 140; ++key) {
+        if (key == 70) CHECK(!world.files().exists("store/ballast").value());
+        store.put(std::to_string(key), std::string(100_KiB, 'v')).value();
+    }
+    CHECK(reserved() == 128_KiB);
+    store.close().value();
+    store = Tree::open("store", FullTree<Tree>::options(), world.environment()).value();
+    CHECK(store.get("1").value().has_value());
+    CHECK(reserved() == 0);
 }

@@ -678,8 +678,12 @@ private:
         if constexpr (P::tables) {
             {
                 const detail::MutexLock lock(state_->maintainer);
-                KVILT_TRY(flush_under_lock());
-                KVILT_TRY(maintenance_.maintainer().compact_all());
+                auto done = flush_under_lock();
+                if (done) done = maintenance_.maintainer().compact_all();
+                if constexpr (P::durable)
+                    if (!done && done.error() == Errc::full && may_reclaim_space())
+                        done = maintenance_.maintainer().reclaim_space(writer_);
+                KVILT_TRY(done);
                 maintenance_.maintainer().release_spare_segments();
             }
             maintenance_.wake(); // the worker verifies the new SSTables
@@ -688,6 +692,12 @@ private:
             const detail::MutexLock lock(state_->maintainer);
             return maintenance_.clean_all();
         }
+    }
+
+    // A store may have been reopened after it shrank below the threshold. Below half of it, the merge itself fits.
+    bool may_reclaim_space() KVILT_EXCLUDES(writer_lock) {
+        const detail::MutexLock lock(state_->writer);
+        return state_->health.healthy() && writer_.keeps_headroom(Writer<P>::headroom_from_bytes / 2);
     }
 
     Result<void> checkpoint_data(const std::string& directory)

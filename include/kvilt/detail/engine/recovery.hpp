@@ -237,12 +237,20 @@ private:
         if constexpr (requires { state_->log->drop_history(); })
             while (!written && written.error() == Errc::full && state_->log->drop_history())
                 written = disk().manifest->rewrite(next);
+        if constexpr (P::tables && P::durable)
+            if (!written && written.error() == Errc::full && state_->options.reserve_users == nullptr) {
+                release_reserve();
+                written = disk().manifest->rewrite(next);
+            }
         KVILT_TRY(written);
         if constexpr (has_history) KVILT_TRY(state_->log->begin_timeline(state_->published.load()));
         if constexpr (P::durable) state_->log->remove_leftovers();
         if constexpr (P::tables) state_->tables->remove_leftovers();
         return {};
     }
+
+    // Deletes the reserve that a crash has left behind. No other thread has the state yet.
+    void release_reserve() KVILT_UNCHECKED { state_->reserved_space.shrink(0, disk()); }
 
     std::unique_ptr<State<P>> state_;
     LogScan scan_{};

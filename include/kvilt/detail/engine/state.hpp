@@ -209,7 +209,7 @@ struct State {
     Atomic<Sequence> published{0};        // readers see every record up to this sequence
     Atomic<bool> may_erase_ranges{false}; // the manifest allows range tombstones
     Atomic<SuperVersion<P>*> view{nullptr};
-    ReservedSpace<Threads> reserved_space KVILT_GUARDED_BY(writer_lock){}; // log-only stores and ring nodes
+    ReservedSpace<Threads> reserved_space KVILT_GUARDED_BY(writer_lock){};
     // A log-only store never replaces its memtable, so its readers load this pointer without the lock.
     MemTableInstance<P>* active KVILT_GUARDED_BY(writer_lock) = nullptr;
     std::size_t live_bytes KVILT_GUARDED_BY(writer_lock) = 0; // log-only stores: live records plus frame headers

@@ -40,6 +40,7 @@ public:
     KVILT_DECL std::string absolute(const std::string& path) const override;
 
     KVILT_DECL Result<FileId> identify(const std::string& path) const override;
+    KVILT_DECL std::uint64_t free_bytes(const std::string& directory) const override;
 
 private:
     struct DirectoryStream {

@@ -3,6 +3,8 @@
 
 #include <kvilt/detail/env/posix_file_system.hpp>
 
+#include <sys/statvfs.h>
+
 namespace kvilt::detail {
 
 KVILT_DECL Result<std::unique_ptr<File>> PosixFileSystem::open(const std::string& path, OpenMode mode) {
@@ -112,6 +114,15 @@ KVILT_DECL Result<FileId> PosixFileSystem::identify(const std::string& path) con
     struct stat status{};
     if (stat_of(path, status) == -1) return detail::os_failure("identify", path, errno);
     return FileId{static_cast<std::uint64_t>(status.st_dev), static_cast<std::uint64_t>(status.st_ino)};
+}
+
+KVILT_DECL std::uint64_t PosixFileSystem::free_bytes(const std::string& directory) const {
+    const detail::FileDescriptor opened = open_at(directory, O_RDONLY | O_DIRECTORY);
+    struct statvfs status{};
+    // File systems without a size limit report zero blocks.
+    if (!opened || ::fstatvfs(opened.number(), &status) == -1 || status.f_blocks == 0)
+        return FileSystem::free_bytes(directory);
+    return std::uint64_t{status.f_bavail} * status.f_frsize;
 }
 
 KVILT_DECL PosixFileSystem::DirectoryStream::~DirectoryStream() {

@@ -34,13 +34,26 @@ public:
         sort_files<Reader>(files_, OpenFile<Reader>::by_key);
     }
 
+    // Looks each key up in the runs that are older than `run`, instead of comparing it with their key ranges. This is
+    // slower but exact. The Version must outlive this object.
+    OlderRuns(const Version<Reader>& version, std::size_t run) : searched_(&version), run_(run) {}
+
     bool may_contain(Bytes key) {
+        if (searched_ != nullptr) [[unlikely]]
+            return look_up(key);
         for (; next_ < files_.size() && files_[next_].first <= key; ++next_)
             last_ = std::max(last_, files_[next_].last);
         return next_ != 0 && key <= last_;
     }
 
 private:
+    [[gnu::noinline]] bool look_up(Bytes key) const {
+        typename Reader::Found found;
+        return searched_->find_below(run_, key, found).value_or(true);
+    }
+
+    const Version<Reader>* searched_ = nullptr;
+    std::size_t run_ = 0;
     std::vector<OpenFile<Reader>> files_; // sorted by key; copied, since the Version may be freed before the job ends
     std::size_t next_ = 0;                // the first file that starts after the last key queried
     Bytes last_{};                        // the largest key in the files before next_

@@ -238,6 +238,23 @@ public:
         return std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
     }
 
+    // Rewrites one file of the current Version without its obsolete records, including those that a newer run shadows.
+    // Unlike a merge, this moves no records between runs, so it needs disk space only for what is left of the file.
+    // Returns an empty edit if the file is gone or has nothing to drop. A failed call leaves no files behind.
+    [[gnu::noinline, gnu::cold]] Result<TableEdit> purge(std::uint64_t number, const Snapshots& snapshots,
+                                                         const RangeTombstonesPtr& erased) {
+        last_full_compaction_ = {};
+        for (std::size_t run = 0; run < current_->runs(); ++run)
+            for (const OpenFile<Reader>& file : current_->files_of(run))
+                if (file.reader->file().number == number) return purge_file(run, file, snapshots, erased);
+        return TableEdit();
+    }
+    std::uint64_t largest_file_bytes(const Version& version) const noexcept {
+        std::uint64_t bytes = 0;
+        for (const TableFile& file : version.files()) bytes = std::max(bytes, file.bytes);
+        return bytes;
+    }
+
     // For bulk_run.hpp.
     Directory& directory() noexcept { return directory_; }
     const Options& options() const noexcept { return options_; }
@@ -358,6 +375,35 @@ private:
                                    " overlap, but the manifest lists them in the same sorted run");
         }
         return {};
+    }
+
+    // A key is dropped only if every reader finds it in a newer run, and a tombstone only if no older run has its key.
+    Result<TableEdit> purge_file(std::size_t run, const OpenFile<Reader>& file, const Snapshots& snapshots,
+                                 const RangeTombstonesPtr& erased) {
+        const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
+        const TableFile& input = file.reader->file();
+        bool has_garbage =
+            input.tombstones != 0 || !file.reader->single_version() || (erased && any_hides_in(*erased, input));
+        if constexpr (Retention::expires) has_garbage |= input.deadlines.any_expired(snapshots.expired_until);
+        RunWriter<Directory> writer(directory_, file.level, file.run, ~std::uint64_t{0}, snapshots, {*current_, run},
+                                    erased);
+        Cursor cursor({&file, 1}, reads::CacheUse::bypass);
+        for (cursor.seek_first(); cursor.valid();) {
+            KVILT_TRY_ASSIGN(shadowed, current_->contains_above(run, cursor.record().key, oldest));
+            if (shadowed && !std::exchange(has_garbage, true)) {
+                cursor.seek_first(); // the file is worth rewriting after all, so start over
+                continue;
+            }
+            if (has_garbage && !shadowed) KVILT_TRY(writer.add(cursor.record()));
+            cursor.next();
+        }
+        KVILT_TRY(cursor.status());
+        if (!has_garbage) return TableEdit();
+        KVILT_TRY(writer.finish_file());
+        KVILT_TRY(directory_.sync());
+        TableEdit edit{.added = {}, .removed = {input.number}};
+        writer.release_to(edit);
+        return edit;
     }
 
     bool fully_compacted(const Version& version, const Snapshots& snapshots, const RangeTombstonesPtr& erased) const {

@@ -128,6 +128,18 @@ public:
         return find_from(run + 1, {key, sequence_max}, found);
     }
 
+    // Whether a run that is newer than `run` has a version of the key at or below `at`.
+    Result<bool> contains_above(std::size_t run, Bytes key, Sequence at) const {
+        const LookupKey wanted(key, at);
+        while (run-- > 0) {
+            const Reader* const reader = candidate(run, wanted);
+            if (reader == nullptr) continue;
+            typename Reader::Found found;
+            if (auto hit = reader->find(key, wanted.hash, at, found); !hit || *hit) return hit;
+        }
+        return false;
+    }
+
     // find() split into steps for batched lookups. Each step reads the data that the previous step prefetched. The key
     // and the Version must outlive the search.
     class Search {

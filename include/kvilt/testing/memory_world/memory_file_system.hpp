@@ -42,8 +42,9 @@ public:
 
     KVILT_DECL Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const override;
 
-    // Not counted as a call, and never subject to injected faults.
+    // These two are not counted as calls, and are never subject to injected faults.
     KVILT_DECL Result<FileId> identify(const std::string& path) const override;
+    KVILT_DECL std::uint64_t free_bytes(const std::string& directory) const override;
 
 private:
     MemoryFileSystem(std::shared_ptr<Disk> disk, NodePtr held, std::string base_path)

@@ -95,6 +95,12 @@ KVILT_DECL Result<FileId> MemoryFileSystem::identify(const std::string& path) co
     return FileId{.inode = node->inode};
 }
 
+KVILT_DECL std::uint64_t MemoryFileSystem::free_bytes(const std::string& directory) const {
+    const std::lock_guard lock(disk_->mutex);
+    const std::uint64_t pages = disk_->pages_free();
+    return pages == unlimited ? FileSystem::free_bytes(directory) : pages * page_bytes;
+}
+
 KVILT_DECL Path MemoryFileSystem::at(const std::string& spelled) const {
     const std::string path = spelled.contains("/..") ? lexically_normal(spelled) : spelled;
     if (base_ && is_within(path, base_path_)) return {path, base_, base_path_.size()};

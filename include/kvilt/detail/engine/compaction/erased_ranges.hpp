@@ -23,7 +23,16 @@ Result<void> begin_range_tombstones(State<P>& state) {
     if (state.may_erase_ranges.load()) return {};
     ManifestState next = state.manifest().state();
     next.formats.emplace_back(range_tombstone_format, "1");
-    KVILT_TRY(state.manifest().rewrite(std::move(next)));
+    auto written = state.manifest().rewrite(next);
+    if constexpr (P::tables && P::durable)
+        if (!written && written.error() == Errc::full && state.options.reserve_users == nullptr) {
+            {
+                const detail::MutexLock writing(state.writer);
+                state.reserved_space.shrink(state.reserved_space.bytes() / 2, state.disk, *state.log);
+            }
+            written = state.manifest().rewrite(next);
+        }
+    KVILT_TRY(written);
     state.options.formats.emplace_back(range_tombstone_format, "1");
     state.may_erase_ranges.store(true);
     return {};

@@ -45,7 +45,7 @@ public:
             // first.
             if (flushing_->has_parts && state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
             flush_ = state_.tables->plan_flush(FlushSource<P>(state_, *flushing_), state_.snapshots.list(),
-                                               erased_ranges_.hiding_until(flushing_->highest));
+                                               erased_ranges_.hiding_until(std::max(flushing_->highest, synced_)));
         }
         auto flush = std::move(flush_); // on an error or exception, the job is destroyed and deletes its files
         auto done = flush->step(bytes);
@@ -111,6 +111,65 @@ public:
         do KVILT_TRY(compact_and_flush(true));
         while (job_);
         return {};
+    }
+
+    // Reclaims space on a disk that has no room for a merge, and then makes room for an erase that is waiting, if any.
+    // Returns Errc::full if a memtable or file could not be processed or, with `for_erase`, if that erase has no room.
+    //
+    // 1. Every step either flushes one memtable or purges one SSTable, and frees its input before the next step starts.
+    //    The headroom that puts leave (see Writer) is therefore enough for all of them.
+    // 2. A step that does not fit is skipped, and retried if other steps have freed space.
+    // 3. The WAL is synced first. Its range tombstones are then durable and can free space without a flush, which
+    //    matters if another program has taken the headroom.
+    // 4. Each step is one manifest edit that changes the result of no read, so a crash may happen at any point.
+    //
+    // docs/decisions/0074-headroom-for-a-full-disk.md
+    KVILT_REQUIRES(maintainer_lock)
+    KVILT_EXCLUDES(writer_lock)
+    Result<void> reclaim_space(Writer<P>& writer, bool for_erase = false)
+        requires P::durable
+    {
+        abandon();
+        Result<void> done = sync_range_tombstones();
+        for (bool again = done.has_value(); again;) {
+            release_space(writer);
+            done = flush_memtables(writer);
+            if (!may_continue(done)) break;
+            const std::size_t bytes_before = table_bytes();
+            if (auto purged = purge_files(writer, done.has_value()); !purged) done = std::move(purged);
+            if (done || !may_continue(done)) break;
+            again = table_bytes() < bytes_before;
+            if constexpr (requires { state_.log->drop_history(); }) again = again || state_.log->drop_history();
+        }
+        const bool only_lacks_space = may_continue(done);
+        const detail::MutexLock lock(state_.writer);
+        auto ended = writer.end_reclaiming();
+        return for_erase && only_lacks_space ? ended : done;
+    }
+
+    // Runs for a writer that found the device full. An erase needs space to be reclaimed. A put only needs the running
+    // jobs to release their inputs or outputs, so it advances the compaction to its next edit and runs the flushes.
+    KVILT_REQUIRES(maintainer_lock)
+    KVILT_EXCLUDES(writer_lock)
+    Result<void> serve_waiting_writes(Writer<P>& writer)
+        requires P::durable
+    {
+        {
+            detail::UniqueLock lock(state_.writer);
+            if (writer.erase_is_waiting()) {
+                lock.unlock();
+                return reclaim_space(writer, true);
+            }
+            KVILT_TRY(writer.end_reclaiming()); // in case an exception has interrupted reclaim_space()
+            if (!writer.put_is_waiting()) return {};
+        }
+        for (const auto* const before = &current(); job_ && &current() == before;)
+            if (auto worked = compact_slice(slice_bytes); !worked && worked.error() != Errc::full)
+                return std::unexpected(std::move(worked).error());
+        auto flushed = flush_all();
+        if (!flushed && flushed.error() == Errc::full) flushed = writer.note_flush_failed(std::move(flushed).error());
+        writer.note_jobs_finished();
+        return flushed;
     }
 
     // Compacts while the store is being opened, because a short-lived process abandons every compaction that it starts.
@@ -257,6 +316,74 @@ private:
                            nullptr);
     }
 
+    // Whether a step of reclaim_space() succeeded, or failed only for lack of space and left the store writable.
+    bool may_continue(const Result<void>& done) const noexcept {
+        return state_.health.healthy() && (done || done.error() == Errc::full);
+    }
+
+    void release_space(Writer<P>& writer) KVILT_EXCLUDES(writer_lock) {
+        state_.epochs.collect();
+        const detail::MutexLock lock(state_.writer);
+        writer.release_space();
+    }
+
+    [[gnu::cold]] Result<void> sync_range_tombstones() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        KVILT_TRY(state_.health.check_writable());
+        const Sequence published = state_.published.load();
+        if (state_.shard_group != nullptr) {
+            KVILT_TRY(state_.shard_group->make_durable());
+        } else {
+            const std::lock_guard lock(state_.syncer);
+            KVILT_TRY(state_.sync_log());
+        }
+        synced_ = published;
+        return {};
+    }
+
+    [[gnu::cold]] Result<void> flush_memtables(Writer<P>& writer) KVILT_REQUIRES(maintainer_lock)
+        KVILT_EXCLUDES(writer_lock) {
+        for (bool froze = false;; froze = true) {
+            for (std::size_t left = frozen_count(); left > 0; --left) {
+                KVILT_TRY(flush_oldest());
+                release_space(writer);
+            }
+            if (froze) return {};
+            const detail::MutexLock lock(state_.writer);
+            if (writer.may_freeze()) KVILT_TRY(writer.freeze());
+        }
+    }
+
+    // Purges the oldest runs first, so that the tombstones in newer runs have nothing left to hide when their turn
+    // comes. If `flushes` is true, also flushes the memtables that are frozen in the meantime.
+    [[gnu::cold]] Result<void> purge_files(Writer<P>& writer, bool flushes) KVILT_REQUIRES(maintainer_lock)
+        KVILT_EXCLUDES(writer_lock) {
+        const auto& in_manifest = state_.manifest().state().range_tombstones;
+        const RangeTombstonesPtr erased =
+            erased_ranges_.hiding_until(std::max(synced_, in_manifest.empty() ? 0 : in_manifest.back().sequence));
+        if (erased != nullptr) // no tombstone is removed here, because some may still cover records in a memtable
+            if (auto found = state_.tables->find_erased(current(), *erased); !found.files.empty())
+                KVILT_TRY(commit_edit({.tables = {.added = {}, .removed = std::move(found.files)}}, nullptr));
+        Result<void> done;
+        const std::vector<TableFile> files = state_.tables->files(current());
+        for (std::size_t at = files.size(); at-- > 0;) {
+            release_space(writer);
+            auto step = purge(files[at].number, erased);
+            if (step && flushes && done) step = flush_all();
+            if (!may_continue(step)) return step;
+            if (!step) done = std::move(step);
+        }
+        KVILT_TRY(drop_erased_files());
+        release_space(writer);
+        return done;
+    }
+
+    Result<void> purge(std::uint64_t number, const RangeTombstonesPtr& erased) KVILT_REQUIRES(maintainer_lock)
+        KVILT_EXCLUDES(writer_lock) {
+        auto edit = state_.tables->purge(number, state_.snapshots.list(), erased);
+        if (!edit) return compaction_failed(std::move(edit).error());
+        return edit->empty() ? Result<void>() : commit_edit({.tables = std::move(*edit)}, nullptr);
+    }
+
     Result<void> compact_and_flush(bool everything) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         KVILT_TRY(compact_slice(slice_bytes, everything));
         return flush_all();
@@ -330,6 +457,7 @@ private:
     std::unique_ptr<typename Tables::template Flush<FlushSource<P>>> flush_ KVILT_GUARDED_BY(maintainer_lock){};
     MemTableInstance<P>* flushing_ KVILT_GUARDED_BY(maintainer_lock) = nullptr; // the memtable that flush_ writes
     std::unique_ptr<typename Tables::Job> job_ KVILT_GUARDED_BY(maintainer_lock){};
+    Sequence synced_ KVILT_GUARDED_BY(maintainer_lock) = 0; // range tombstones up to here are known to be durable
     bool space_merge_started_ KVILT_GUARDED_BY(maintainer_lock) = false; // and no compaction has finished since
     std::uint64_t reads_at_last_change_ KVILT_GUARDED_BY(maintainer_lock) = 0;
     std::uint64_t reads_before_ KVILT_GUARDED_BY(maintainer_lock) = 0; // as of the last compact_for_reads()

@@ -123,6 +123,8 @@ public:
     {
         if (state_.gate.wait_if_turned_away()) return {};
         note_stall();
+        if constexpr (P::durable)
+            if (writer_.waits_for_space()) return wait_for_space();
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::memtables_full);
         detail::UniqueLock lock(state_.maintainer, std::defer_lock);
         {
@@ -133,7 +135,10 @@ public:
             }
         }
         if (!too_many_frozen()) return {};
-        return maintainer_.flush_oldest();
+        auto flushed = maintainer_.flush_oldest();
+        if constexpr (P::durable)
+            if (!flushed && flushed.error() == Errc::full) return writer_.note_flush_failed(std::move(flushed).error());
+        return flushed;
     }
 
     // Stalls a writer that found the device full. Frees the segments that are already cleaned, or else cleans every
@@ -234,6 +239,12 @@ private:
         }
         owed_bytes_.store(0, std::memory_order_relaxed);
         return true;
+    }
+
+    [[gnu::noinline, gnu::cold]] Result<void> wait_for_space() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+        [[maybe_unused]] const Stall<P> stall(state_, StallCause::device_full);
+        const detail::MutexLock lock(state_.maintainer);
+        return maintainer_.serve_waiting_writes(writer_);
     }
 
     void note_stall() noexcept { state_.counters.stalls.fetch_add(1, std::memory_order_relaxed); }

@@ -1,5 +1,5 @@
-// Disk space set aside for when the device fills up. It lets a log-only store clean its log, and lets a ring change its
-// membership.
+// Disk space set aside for when the device fills up. It lets a store erase keys and reclaim their space, and lets a
+// ring change its membership.
 #pragma once
 
 #include <kvilt/core/threads.hpp>
@@ -63,6 +63,11 @@ public:
     template <class Log>
     void shrink(std::size_t bytes, const StoreDirectory& disk, Log& log) {
         remove_spares(log);
+        shrink(bytes, disk);
+    }
+
+    // Shrinks the reserve to `bytes`.
+    void shrink(std::size_t bytes, const StoreDirectory& disk) {
         if (bytes != 0) {
             if (bytes < this->bytes()) static_cast<void>(resize(bytes, disk));
             return;

@@ -12,6 +12,7 @@
 #include <bit>
 #include <memory>
 #include <new>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -93,12 +94,24 @@ private:
 //    std::bad_alloc therefore has no effect.
 // 4. At most one frame is staged at a time. It must be published or rolled back before anything else is written.
 //
+// An LSM store with a WAL and at least `headroom_from_bytes` of data can erase keys and compact on a full disk:
+//
+// 5. A put starts a segment only if the disk keeps its headroom, which is enough free space to flush the whole WAL or
+//    rewrite any SSTable. The headroom is checked but not allocated, so flushes and compactions can use it. A
+//    put therefore waits for them to give it back, and tries once more, before it returns Errc::full.
+// 6. After that, only erases are accepted. Their segments come out of a small reserve, which is allocated and so is
+//    also safe from other programs. When it runs out, the erase waits for Maintainer::reclaim_space().
+//
+// A ring node keeps its reserve for metadata instead (see prepare_in_reserve()).
+// docs/decisions/0074-headroom-for-a-full-disk.md
+//
 // The functions on the hot path are force-inlined. Otherwise, a translation unit with several store types would exhaust
 // the compiler's inlining budget.
 template <class P>
 class Writer {
 public:
     static constexpr std::size_t frozen_max = 2;
+    static constexpr std::size_t headroom_from_bytes = 8_MiB;
 
     explicit Writer(State<P>& state) : state_(state), chains_(state), cleaner_(state, chains_) {
         if constexpr (P::tables && P::durable)
@@ -122,7 +135,10 @@ public:
                 [[likely]]
                 return true;
             KVILT_TRY(state_.health.check_writable());
-            return freeze_or_rotate(body_bytes);
+            if constexpr (P::durable)
+                return make_room(body_bytes, grows);
+            else
+                return freeze_or_rotate(body_bytes);
         } else {
             KVILT_TRY(state_.health.check_writable());
             if (auto made = cleaner_.make_room(body_bytes, grows); !made) [[unlikely]]
@@ -281,14 +297,14 @@ public:
     // Ends the active segment and starts a new one.
     Result<void> begin_segment() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::tables) {
-            return rotate(1);
+            return keeps_reserve() ? rotate(1) : add_segment(1); // a store without headroom must still resume
         } else {
             return cleaner_.rotate(1);
         }
     }
 
-    // Returns true if a ring node failed to start a segment because its device is full. The remainder of the active
-    // segment is then reserved for metadata. Any thread may call this.
+    // Returns true if an LSM store failed to start a segment because its device is full. The remainder of the active
+    // segment is then reserved for erases or, in a ring node, for metadata. Any thread may call this.
     bool device_full() const noexcept { return device_full_.load(std::memory_order_relaxed); }
 
     // Makes room for a metadata frame after prepare() has failed because of a full device or damaged files. This allows
@@ -312,7 +328,137 @@ public:
         return true;
     }
 
+    // Whether invariants 5 and 6 apply. Once they do, they apply until the store is closed.
+    bool keeps_headroom(std::size_t from_bytes = headroom_from_bytes) KVILT_REQUIRES(writer_lock) {
+        if (!keeps_headroom_ && !keeps_reserve() && state_.options.log.spare_bytes_max != 0)
+            keeps_headroom_ = data_bytes() >= from_bytes;
+        return keeps_headroom_;
+    }
+
+    // Whether prepare() returned false because space has to be reclaimed first.
+    bool waits_for_space() KVILT_EXCLUDES(writer_lock) {
+        if (!device_full()) return false;
+        const detail::MutexLock lock(state_.writer);
+        return reclaiming_ || erase_is_waiting() || put_is_waiting_;
+    }
+    bool erase_is_waiting() const noexcept KVILT_REQUIRES(writer_lock) { return waiting_erase_bytes_ != 0; }
+
+    bool put_is_waiting() const noexcept KVILT_REQUIRES(writer_lock) { return put_is_waiting_; }
+
+    // Tells the waiting put that no flush or compaction holds disk space any more, so that its next failure is final.
+    void note_jobs_finished() KVILT_EXCLUDES(writer_lock) {
+        const detail::MutexLock lock(state_.writer);
+        put_is_waiting_ = false;
+        jobs_finished_ = true;
+    }
+
+    // Handles Errc::full from the flush that a stalled writer ran. Succeeds if the writer should retry, in which case
+    // prepare() returns the error to a put, and lets an erase continue in the full memtable.
+    [[gnu::cold]] Result<void> note_flush_failed(Error error) KVILT_EXCLUDES(writer_lock) {
+        const detail::MutexLock lock(state_.writer);
+        if (!state_.health.healthy() || !keeps_headroom()) return std::unexpected(std::move(error));
+        device_full_.store(true);
+        flush_error_ = std::move(error);
+        return {};
+    }
+
+    // Deletes the reserve and every unused WAL file, for Maintainer::reclaim_space(). If the device is full, writes
+    // wait until end_reclaiming(), so that they do not take this space.
+    [[gnu::cold]] void release_space() KVILT_REQUIRES(writer_lock) {
+        reclaiming_ = true;
+        state_.free_ready();
+        state_.reserved_space.shrink(0, state_.disk, *state_.log);
+    }
+
+    // Starts a segment for the waiting erase, if any, and restores the reserve if the disk has room. That segment may
+    // use the headroom, because nothing else can free space now.
+    [[gnu::cold]] Result<void> end_reclaiming() KVILT_REQUIRES(writer_lock) {
+        const std::size_t body_bytes = std::exchange(waiting_erase_bytes_, 0);
+        if (!std::exchange(reclaiming_, false) || !state_.health.healthy()) return {};
+        Result<void> begun;
+        if (state_.log->room() < body_bytes) {
+            state_.log->limit_segment_bytes(erase_reserve_bytes() / 4);
+            begun = add_segment(body_bytes);
+        }
+        static_cast<void>(state_.reserved_space.reserve(erase_reserve_bytes(), state_.disk, *state_.log));
+        return begun;
+    }
+
 private:
+    // The slow path of prepare() in an LSM store with a WAL.
+    [[gnu::noinline]] Result<bool> make_room(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
+        std::optional<Error> flush_error = std::exchange(flush_error_, std::nullopt);
+        const bool has_waited = std::exchange(jobs_finished_, false);
+        if (keeps_headroom_ && device_full()) {
+            if (reclaiming_) return false;
+            if (!grows && state_.log->room() >= body_bytes) return true;
+        }
+        auto ready = freeze_or_rotate(body_bytes);
+        if (ready && !*ready && flush_error) ready = std::unexpected(std::move(*flush_error));
+        if (ready || ready.error() != Errc::full || !keeps_headroom_) return ready;
+        device_full_.store(true);
+        if (!grows) return make_room_for_erase(body_bytes);
+        if (has_waited) return ready;
+        put_is_waiting_ = true;
+        return false;
+    }
+
+    // Starts a small segment, preferably in the free space beyond the headroom and otherwise in the reserve. The last
+    // quarter of the reserve is left for the manifest and for reclaiming space. Returns false if neither has room.
+    [[gnu::cold]] bool make_room_for_erase(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
+        if (reclaiming_) return false;
+        if (state_.log->room() >= body_bytes) return true;
+        const std::size_t quarter = erase_reserve_bytes() / 4;
+        if (add_segment_with_headroom(body_bytes, quarter)) return true;
+        const std::size_t step = std::max(quarter, round_up(body_bytes + 1_KiB, 4_KiB));
+        if (const std::size_t held = state_.reserved_space.bytes(); held >= step + quarter) {
+            state_.reserved_space.shrink(held - step, state_.disk, *state_.log);
+            if (add_segment(body_bytes)) return true;
+        }
+        waiting_erase_bytes_ = std::max({waiting_erase_bytes_, body_bytes, std::size_t{1}});
+        return false;
+    }
+
+    // Starts a segment of at most `segment_bytes`, unless the frame is larger or the size is 0, which chooses a size
+    // from the free space. Returns Errc::full if the disk has no room for the segment, the reserve and the headroom.
+    [[gnu::noinline]] Result<void> add_segment_with_headroom(std::size_t body_bytes, std::size_t segment_bytes = 0)
+        KVILT_REQUIRES(writer_lock) {
+        const std::size_t unflushed = unflushed_bytes(); // after a reopen, all of it is in one memtable
+        std::size_t headroom = state_.tables->largest_file_bytes(*state_.current_view().tables);
+        headroom = std::max(headroom, unflushed);
+        const std::size_t free = state_.disk.environment.files->free_bytes(state_.disk.directory);
+        const std::size_t reserve = erase_reserve_bytes();
+        if (segment_bytes == 0) // smaller segments make use of the last of the free space
+            segment_bytes = std::min(std::max({(free - std::min(free, headroom)) / 4, headroom / 8, reserve}),
+                                     state_.options.memtable.bytes_max / 2);
+        state_.log->limit_segment_bytes(segment_bytes);
+        segment_bytes = std::max(segment_bytes, body_bytes);
+        headroom = std::max(headroom, unflushed + segment_bytes);
+        headroom += headroom / 16 + reserve; // for the filter and index, and for the tombstones of later erases
+        // The estimate of the free space can be too low, for example for root, so it never rejects a write by itself.
+        // Instead, the headroom is allocated for a moment. The second segment is the spare that the worker prepares.
+        const bool is_short = free < reserve + headroom + 2 * segment_bytes;
+        const std::size_t held = state_.reserved_space.bytes();
+        auto begun = state_.reserved_space.reserve(reserve + (is_short ? headroom : 0), state_.disk, *state_.log);
+        if (begun) begun = add_segment(body_bytes);
+        if (is_short) state_.reserved_space.shrink(begun ? reserve : std::min(held, reserve), state_.disk);
+        return begun;
+    }
+
+    std::size_t data_bytes() const KVILT_REQUIRES(writer_lock) {
+        return state_.tables->stats(*state_.current_view().tables).bytes + unflushed_bytes();
+    }
+    std::size_t unflushed_bytes() const KVILT_REQUIRES(writer_lock) {
+        const SuperVersion<P>& view = state_.current_view();
+        std::size_t bytes = 0;
+        for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
+            bytes += memtable->log_bytes;
+        return bytes;
+    }
+    std::size_t erase_reserve_bytes() const KVILT_REQUIRES(writer_lock) {
+        return std::clamp<std::size_t>(std::bit_floor(data_bytes() / 256), 128_KiB, 64_MiB);
+    }
+
     bool keeps_reserve() const noexcept { return state_.options.reserve_users != nullptr; }
     std::size_t reserve_bytes_min() const noexcept {
         return std::max<std::size_t>(4 * state_.options.log.segment_bytes_min, 64_KiB);
@@ -329,7 +475,7 @@ private:
         state_.free_ready();
         // Freezing ends the active segment. That segment may have been carved out of the reserve, so refill it first.
         if constexpr (P::durable)
-            if (full && device_full()) KVILT_TRY(fill_reserve());
+            if (full && device_full() && keeps_reserve()) KVILT_TRY(fill_reserve());
         if (full) KVILT_TRY(freeze());
         KVILT_TRY(rotate(body_bytes));
         return true;
@@ -337,10 +483,10 @@ private:
 
     Result<void> rotate(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if constexpr (P::durable)
-            if (keeps_reserve()) {
+            if (keeps_reserve() || keeps_headroom()) {
                 state_.log->limit_segment_bytes(state_.options.memtable.bytes_max / 2); // undo prepare_in_reserve()
-                auto begun = fill_reserve();
-                if (begun) begun = add_segment(body_bytes);
+                auto begun = keeps_headroom_ ? add_segment_with_headroom(body_bytes) : fill_reserve();
+                if (begun && !keeps_headroom_) begun = add_segment(body_bytes);
                 device_full_.store(!begun && begun.error() == Errc::full);
                 return begun;
             }
@@ -437,6 +583,12 @@ private:
     VersionChains<P> chains_;
     [[no_unique_address]] Cleaner<P> cleaner_;
     typename P::Threads::template Atomic<bool> device_full_{false};
+    bool keeps_headroom_ KVILT_GUARDED_BY(writer_lock) = false;
+    bool reclaiming_ KVILT_GUARDED_BY(writer_lock) = false;
+    bool put_is_waiting_ KVILT_GUARDED_BY(writer_lock) = false;
+    bool jobs_finished_ KVILT_GUARDED_BY(writer_lock) = false;
+    std::size_t waiting_erase_bytes_ KVILT_GUARDED_BY(writer_lock) = 0; // the largest erase that has no room, or 0
+    std::optional<Error> flush_error_ KVILT_GUARDED_BY(writer_lock){};  // see note_flush_failed()
 };
 
 } // namespace kvilt::engine
