@@ -76,7 +76,7 @@ BENCHMARK(block_search)->Name("block/search");
 
 void block_check(benchmark::State& state) {
     const Block block;
-    for ([[maybe_unused]] auto _ : state) benchmark::DoNotOptimize(block.view().body_defect());
+    for ([[maybe_unused]] auto _ : state) benchmark::DoNotOptimize(block.view().check_body());
 }
 BENCHMARK(block_check)->Name("block/check");
 

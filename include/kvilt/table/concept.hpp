@@ -163,7 +163,7 @@ struct TableStats {
 ///
 /// - `ErasedFiles find_erased(const Version&, const RangeTombstones&) const` returns the files that are entirely
 ///   covered by a range tombstone, and the tombstones that cover nothing in the remaining files.
-/// - `std::uint64_t hidden_bytes(const Version&, const RangeTombstone&) const` estimates the bytes that a range
+/// - `std::uint64_t covered_bytes(const Version&, const RangeTombstone&) const` estimates the bytes that a range
 ///   tombstone covers.
 /// - `Result<TableEdit> purge(std::uint64_t number, snapshots, const RangeTombstonesPtr&)` rewrites one file within its
 ///   run, without the records that no reader can see. The engine calls it when the disk has no room for a merge.

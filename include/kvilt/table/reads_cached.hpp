@@ -80,13 +80,13 @@ public:
         KVILT_TRY_ASSIGN(view, block(parts, number, pin));
         const auto entries = static_cast<std::uint64_t>(view.entries_end() - view.entry_at(0));
         if (offset >= entries || !restart_point::read(view.entry_at(offset), view.entries_end(), key, record))
-            return parts.damaged(parts.index.place(number).offset, "its filter points to an invalid entry");
+            return parts.corruption(parts.index.handle(number).offset, "its filter points to an invalid entry");
         return {};
     }
 
     // Reads and verifies the block, bypassing the cache.
     Result<BlockView> verify(const FileParts& parts, std::size_t block, Pin& pin) const {
-        const std::uint64_t offset = parts.index.place(block).offset;
+        const std::uint64_t offset = parts.index.handle(block).offset;
         const auto bytes = static_cast<std::size_t>(parts.index.end(block) - offset);
         char* data = nullptr;
         pin = Cache::allocate(bytes, data);
@@ -97,12 +97,12 @@ public:
             Pin unpacked = Cache::allocate(trailer.body_bytes, body);
             if (!compression::decompress<Compression>(trailer.compression, {data, trailer.payload_bytes}, body,
                                                       trailer.body_bytes))
-                return parts.damaged(offset, "the block cannot be decompressed");
+                return parts.corruption(offset, "the block cannot be decompressed");
             pin = std::move(unpacked);
             data = body;
         }
         const BlockView view({data, trailer.body_bytes}, trailer.count, trailer.skip);
-        if (const char* why = view.body_defect()) return parts.damaged(offset, why);
+        if (const char* why = view.check_body()) return parts.corruption(offset, why);
         return view;
     }
 

@@ -113,16 +113,16 @@ public:
     // Prefetches the key heads, which a search within the block reads first.
     void prefetch_heads(const FileParts& parts, std::size_t block) const noexcept {
         const std::uint64_t end = parts.index.end(block);
-        const std::uint64_t bytes = BlockTrailer::bytes + BlockView::tail_bytes(parts.index.place(block).count);
+        const std::uint64_t bytes = BlockTrailer::bytes + BlockView::tail_bytes(parts.index.handle(block).count);
         for (std::uint64_t at = end - std::min(end, bytes); at < end; at += cache_line_bytes) prefetch_line(data_ + at);
     }
 
     // Calls restart_point::read() at an address supplied by the filter.
     Result<void> entry(const FileParts& parts, std::uint64_t address, Bytes key, Record& record, Pin&) const {
-        if (address >= parts.footer.data_bytes) return parts.damaged(address, "its filter points beyond the data");
+        if (address >= parts.footer.data_bytes) return parts.corruption(address, "its filter points beyond the data");
         if (!checked_pages_.test(address / page_bytes) || pages_.is_cold()) KVILT_TRY(load_entry(parts, address));
         if (!restart_point::read(data_ + address, data_ + parts.footer.data_bytes, key, record))
-            return parts.damaged(address, "its filter points to an invalid entry");
+            return parts.corruption(address, "its filter points to an invalid entry");
         if (record.cell.value.size() >= large_bytes) [[unlikely]]
             pages_.request(address, address + record.key.size() + record.cell.value.size());
         return {};
@@ -141,14 +141,14 @@ private:
     static constexpr unsigned read_ahead_one_in = 16; // must be a power of two, because useless_read_aheads_ wraps
 
     BlockView view(const FileParts& parts, std::size_t block) const noexcept {
-        const BlockPlace place = parts.index.place(block);
-        return {{data_ + place.offset, parts.index.end(block) - place.offset - BlockTrailer::bytes},
-                place.count,
-                place.skip};
+        const BlockHandle handle = parts.index.handle(block);
+        return {{data_ + handle.offset, parts.index.end(block) - handle.offset - BlockTrailer::bytes},
+                handle.count,
+                handle.skip};
     }
 
     static bool is_large(const FileParts& parts, std::size_t block) noexcept {
-        return parts.index.end(block) - parts.index.place(block).offset >= large_bytes;
+        return parts.index.end(block) - parts.index.handle(block).offset >= large_bytes;
     }
 
     // Returns the range that reading the entry at `address` will access: its whole block if that has yet to be
@@ -158,10 +158,10 @@ private:
 
     // Checks the block's bounds, because the index is also mapped and may have changed since it was verified.
     Result<Bytes> stored(const FileParts& parts, std::size_t block) const {
-        const std::uint64_t offset = parts.index.place(block).offset;
+        const std::uint64_t offset = parts.index.handle(block).offset;
         const std::uint64_t end = parts.index.end(block);
         if (end > parts.footer.data_bytes || end < offset + BlockTrailer::stored_bytes_min)
-            return parts.damaged(parts.footer.index_offset(), "its index has changed");
+            return parts.corruption(parts.footer.index_offset(), "its index has changed");
         return Bytes(data_ + offset, end - offset);
     }
 
@@ -173,7 +173,7 @@ private:
         }
         const BlockView view(bytes.substr(0, bytes.size() - BlockTrailer::bytes), trailer->count, trailer->skip);
         if (checked_blocks_.test(block)) return view; // the body was validated earlier and its checksum still matches
-        if (const char* why = view.body_defect()) return parts.damaged(parts.index.place(block).offset, why);
+        if (const char* why = view.check_body()) return parts.corruption(parts.index.handle(block).offset, why);
         checked_blocks_.set(block);
         return view;
     }

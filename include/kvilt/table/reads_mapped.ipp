@@ -54,7 +54,7 @@ KVILT_DECL void MappedBlocks::forget_checks() const noexcept {
 KVILT_DECL Result<std::size_t> MappedBlocks::check_ahead(const FileParts& parts, std::size_t first,
                                                          std::size_t bytes) const {
     if (first >= parts.index.blocks()) return parts.index.blocks();
-    const std::uint64_t begin = parts.index.place(first).offset;
+    const std::uint64_t begin = parts.index.handle(first).offset;
     std::size_t last = first;
     std::uint64_t end = begin;
     while (last < parts.index.blocks() && end - begin < bytes) end = parts.index.end(last++);
@@ -74,7 +74,7 @@ KVILT_DECL void MappedBlocks::request_entry(const FileParts& parts, std::uint64_
 
 KVILT_DECL void MappedBlocks::request_blocks(const FileParts& parts, std::size_t first,
                                              std::size_t count) const noexcept {
-    const std::uint64_t begin = parts.index.place(first).offset;
+    const std::uint64_t begin = parts.index.handle(first).offset;
     std::uint64_t end = parts.index.end(first);
     // The caller may not need the later blocks, so add them only while the read stays about as fast as a single page.
     const std::size_t last = std::min(first + count, parts.index.blocks());
@@ -84,14 +84,14 @@ KVILT_DECL void MappedBlocks::request_blocks(const FileParts& parts, std::size_t
 }
 
 KVILT_DECL void MappedBlocks::read_ahead(const FileParts& parts, std::size_t first, std::size_t last) const noexcept {
-    const unsigned in_vain = useless_read_aheads_.load(std::memory_order_relaxed);
-    if (in_vain >= 2 * read_ahead_one_in && in_vain % read_ahead_one_in != 0 && !pages_.is_cold()) {
-        useless_read_aheads_.store(in_vain + 1, std::memory_order_relaxed);
+    const unsigned useless = useless_read_aheads_.load(std::memory_order_relaxed);
+    if (useless >= 2 * read_ahead_one_in && useless % read_ahead_one_in != 0 && !pages_.is_cold()) {
+        useless_read_aheads_.store(useless + 1, std::memory_order_relaxed);
         return;
     }
-    const std::uint64_t begin = parts.index.place(first).offset;
+    const std::uint64_t begin = parts.index.handle(first).offset;
     const bool asked = mapping_->advise(Mapping::Advice::will_need, begin, parts.index.end(last - 1) - begin);
-    useless_read_aheads_.store(asked ? 0 : in_vain + 1, std::memory_order_relaxed);
+    useless_read_aheads_.store(asked ? 0 : useless + 1, std::memory_order_relaxed);
 }
 
 KVILT_DECL Result<void> MappedBlocks::check(const FileParts& parts, std::size_t block) const {
@@ -104,14 +104,15 @@ KVILT_DECL Result<void> MappedBlocks::check(const FileParts& parts, std::size_t 
 
 KVILT_DECL std::pair<std::uint64_t, std::uint64_t> MappedBlocks::extent(const FileParts& parts, std::size_t block,
                                                                         std::uint64_t address) const noexcept {
-    const BlockPlace place = parts.index.place(block);
+    const BlockHandle handle = parts.index.handle(block);
     const std::uint64_t end = parts.index.end(block);
-    if (!checked_blocks_.test(block)) return {place.offset, end};
-    return {address, std::min(end, address + (end - place.offset) / std::max<std::size_t>(place.count, 1))};
+    if (!checked_blocks_.test(block)) return {handle.offset, end};
+    return {address, std::min(end, address + (end - handle.offset) / std::max<std::size_t>(handle.count, 1))};
 }
 
 KVILT_DECL Result<void> MappedBlocks::load(const FileParts& parts, std::size_t block) const {
-    if (watches(block) || is_large(parts, block)) pages_.fetch(parts.index.place(block).offset, parts.index.end(block));
+    if (watches(block) || is_large(parts, block))
+        pages_.fetch(parts.index.handle(block).offset, parts.index.end(block));
     return checked_blocks_.test(block) ? Result<void>() : check(parts, block);
 }
 
@@ -124,10 +125,10 @@ KVILT_DECL Result<void> MappedBlocks::load_entry(const FileParts& parts, std::ui
     if (!checked_blocks_.test(block)) KVILT_TRY(check(parts, block));
     const std::uint64_t begin = address & ~std::uint64_t{page_bytes - 1};
     const auto unchecked = [&](std::size_t other) { return !checked_blocks_.test(other); };
-    for (std::size_t before = block; before > 0 && parts.index.place(before).offset > begin; --before)
+    for (std::size_t before = block; before > 0 && parts.index.handle(before).offset > begin; --before)
         if (unchecked(before - 1)) return {};
     for (std::size_t after = block + 1;
-         after < parts.index.blocks() && parts.index.place(after).offset < begin + page_bytes; ++after)
+         after < parts.index.blocks() && parts.index.handle(after).offset < begin + page_bytes; ++after)
         if (unchecked(after)) return {};
     checked_pages_.set(address / page_bytes);
     return {};

@@ -142,9 +142,9 @@ Keys keys_around(Bytes file, std::size_t offset) {
     IndexView index;
     REQUIRE(index.open(file.substr(footer->index_offset(), footer->index_bytes), footer->data_bytes, false) == nullptr);
     const std::size_t number = index.block_at(offset);
-    const BlockPlace place = index.place(number);
-    const BlockView block(file.substr(place.offset, index.end(number) - place.offset - BlockTrailer::bytes),
-                          place.count, place.skip);
+    const BlockHandle handle = index.handle(number);
+    const BlockView block(file.substr(handle.offset, index.end(number) - handle.offset - BlockTrailer::bytes),
+                          handle.count, handle.skip);
     block.for_each([&](const Record& record) { found.emplace(record.key); });
     return found;
 }

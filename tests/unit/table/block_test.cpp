@@ -58,7 +58,7 @@ TEST_CASE("searching a block finds the first restart point at or after any key")
     for (int round = 0; round < 200; ++round) {
         const Records records = edge_case_records(random(), 1 + random() % 40, 1 + random() % 3);
         const Built block(records);
-        REQUIRE(block.view().body_defect() == nullptr);
+        REQUIRE(block.view().check_body() == nullptr);
         REQUIRE(block.holds(records));
         const Records firsts = block.first_records();
         for (int probe = 0; probe < 60; ++probe) {
@@ -195,9 +195,9 @@ TEST_CASE("entries that are out of order within a group or after it are detected
         CAPTURE(first);
         Records records = with_prefix(30, 20);
         std::swap(records[first], records[first + 1]);
-        CHECK(Built(records).view().body_defect() != nullptr);
+        CHECK(Built(records).view().check_body() != nullptr);
         records[first].key = records[first + 1].key; // two versions with the same sequence number
-        CHECK(Built(records).view().body_defect() != nullptr);
+        CHECK(Built(records).view().check_body() != nullptr);
     }
 }
 
@@ -206,7 +206,7 @@ TEST_CASE("a group that would rebuild an overlong key or share more than the pre
     const std::size_t second = block.body.find("Av") + 2; // `shared` takes two bytes, and the key's length follows
     SUBCASE("a suffix of two bytes") { block.body[second + 2] = 2 << 2 | 1; }
     SUBCASE("a prefix of 1025 bytes") { block.body.replace(second, 2, "\x81\x08"); }
-    CHECK(Bytes(block.view().body_defect()) == "an entry is malformed");
+    CHECK(Bytes(block.view().check_body()) == "an entry is malformed");
 }
 
 TEST_CASE("a block with any byte changed is safe to search and is malformed or has different entries") {
@@ -218,7 +218,7 @@ TEST_CASE("a block with any byte changed is safe to search and is malformed or h
         for (int bit = 0; bit < 8; ++bit) {
             const char before = block.body[at];
             block.body[at] = static_cast<char>(before ^ (1 << bit));
-            if (block.view().body_defect() == nullptr) {
+            if (block.view().check_body() == nullptr) {
                 REQUIRE_FALSE(block.holds(records));
                 for (const OwnedRecord& record : records)
                     REQUIRE(block.view().lower_bound(record.key) <= records.size());
@@ -237,13 +237,13 @@ TEST_CASE("keys are found wherever they differ from the common prefix or from a 
                                    .value = "v"});
             Built block(records);
             REQUIRE(block.skip == prefix);
-            REQUIRE(block.view().body_defect() == nullptr);
+            REQUIRE(block.view().check_body() == nullptr);
             for (std::size_t n = 0; n < records.size(); ++n) {
                 const auto key = static_cast<std::size_t>(block.view().first_record(n).key.data() - block.body.data());
                 for (std::size_t at = 0; at < prefix + std::min<std::size_t>(rest, 8); ++at) {
                     CAPTURE(at);
                     block.body[key + at] = static_cast<char>(block.body[key + at] ^ 1);
-                    REQUIRE(block.view().body_defect() != nullptr);
+                    REQUIRE(block.view().check_body() != nullptr);
                     block.body[key + at] = static_cast<char>(block.body[key + at] ^ 1);
                 }
             }
@@ -272,7 +272,7 @@ TEST_CASE("a trailer whose sizes exceed its block is rejected") {
         change(trailer);
         std::string stored = block.body + std::string(BlockTrailer::bytes, '\0');
         trailer.write(stored.data(), stored.size(), 9);
-        const char* const why = BlockTrailer::read(stored).defect(stored, 9);
+        const char* const why = BlockTrailer::read(stored).check(stored, 9);
         return why == nullptr ? "" : why;
     };
     CHECK(reason([](BlockTrailer&) {}) == "");

@@ -105,7 +105,7 @@ void forge_checksums(std::string& bytes) {
     const Bytes index_bytes = Bytes(bytes).substr(footer.index_offset(), footer.index_bytes);
     if (index.open(index_bytes, footer.data_bytes, footer.compression != compression::Kind::none) == nullptr)
         for (std::size_t i = 0; i < index.blocks(); ++i) {
-            const std::uint64_t from = index.place(i).offset, to = index.end(i) - 8;
+            const std::uint64_t from = index.handle(i).offset, to = index.end(i) - 8;
             coding::store(bytes.data() + to, checksum64(Bytes(bytes).substr(from, to - from), footer.seed(from)));
         }
     footer.filter_checksum = section(footer.filter_offset(), footer.filter_bytes);
@@ -320,16 +320,16 @@ TEST_CASE_TEMPLATE("swapped blocks and blocks of another file are detected", C, 
     REQUIRE(index.open(Bytes(bytes).substr(footer->index_offset(), footer->index_bytes), footer->data_bytes,
                        footer->compression != compression::Kind::none) == nullptr);
     const auto twins = [&](std::size_t a, std::size_t b) {
-        return index.place(a).count == index.place(b).count && index.place(a).skip == index.place(b).skip &&
-               index.end(a) - index.place(a).offset == index.end(b) - index.place(b).offset;
+        return index.handle(a).count == index.handle(b).count && index.handle(a).skip == index.handle(b).skip &&
+               index.end(a) - index.handle(a).offset == index.end(b) - index.handle(b).offset;
     };
     std::size_t a = 0, b = 1;
     while (a < index.blocks() && !twins(a, b))
         if (++b == index.blocks()) b = ++a + 1;
     REQUIRE(b < index.blocks());
-    std::swap_ranges(bytes.begin() + static_cast<std::ptrdiff_t>(index.place(a).offset),
+    std::swap_ranges(bytes.begin() + static_cast<std::ptrdiff_t>(index.handle(a).offset),
                      bytes.begin() + static_cast<std::ptrdiff_t>(index.end(a)),
-                     bytes.begin() + static_cast<std::ptrdiff_t>(index.place(b).offset));
+                     bytes.begin() + static_cast<std::ptrdiff_t>(index.handle(b).offset));
     REQUIRE(bytes != whole);
     CHECK(outcome<typename C::Reader>(fixture, file, records) == Outcome::wrong_but_reported);
 }

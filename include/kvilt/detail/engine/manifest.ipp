@@ -48,7 +48,7 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
     encoded.add(edit.formats);
     if (edit.sequence) encoded.add("sequence", *edit.sequence);
     encoded.add(edit.tables);
-    for (const Sequence sequence : edit.hiding_nothing) encoded.add("range tombstone/remove", sequence);
+    for (const Sequence sequence : edit.obsolete_tombstones) encoded.add("range tombstone/remove", sequence);
     encoded.add(edit.range_tombstones);
     const bool only_frees = edit.sealed.empty() && !edit.unlisted_from;
     if (only_frees) encoded.add(edit.freed);

@@ -67,7 +67,7 @@ struct ManifestEdit {
     std::optional<SegmentNumber> unlisted_from{};
     std::vector<SegmentNumber> freed{};
     std::vector<RangeTombstone> range_tombstones{}; // range tombstones to add
-    std::vector<Sequence> hiding_nothing{};         // range tombstones to remove
+    std::vector<Sequence> obsolete_tombstones{};    // range tombstones to remove
 
     KVILT_DECL static std::optional<ManifestEdit> decode(const Frame& frame);
 

@@ -150,7 +150,7 @@ KVILT_DECL bool ManifestEdit::decode_field(Bytes key, Bytes value) {
         else if (key == "log/freed")
             freed.push_back(low);
         else if (key == "range tombstone/remove")
-            hiding_nothing.push_back(number);
+            obsolete_tombstones.push_back(number);
         else
             return false;
     }
@@ -163,7 +163,7 @@ KVILT_DECL void ManifestState::apply(ManifestEdit edit) {
     for (const std::uint64_t number : edit.tables.removed)
         erase_where(tables, [&](const TableFile& file) { return file.number == number; });
     for (const TableFile& file : edit.tables.added) tables.push_back(file);
-    for (const Sequence obsolete : edit.hiding_nothing) remove_range_tombstone(obsolete);
+    for (const Sequence obsolete : edit.obsolete_tombstones) remove_range_tombstone(obsolete);
     for (const RangeTombstone& one : edit.range_tombstones) {
         remove_range_tombstone(one.sequence);
         range_tombstones.push_back(one);

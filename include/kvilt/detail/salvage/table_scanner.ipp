@@ -55,14 +55,14 @@ KVILT_DECL Result<void> TableScanner::try_block(const DamagedFile& file, Bytes b
         return {};
     KVILT_TRY_ASSIGN(body, size <= before.size() ? std::string(before.substr(before.size() - size))
                                                  : file.read(end - size, size));
-    if (body.size() != size || trailer.defect(body, table_file::seed(identity_, table_.number, end - size))) return {};
+    if (body.size() != size || trailer.check(body, table_file::seed(identity_, table_.number, end - size))) return {};
     if (packed) {
         KVILT_TRY_ASSIGN(unpacked, unpack(trailer, body));
         if (!unpacked) return {};
     }
     const Bytes kept = bodies_.emplace_back(std::move(body));
     const table_file::BlockView block(kept.substr(0, trailer.body_bytes), trailer.count, trailer.skip);
-    if (block.body_defect() != nullptr) return {};
+    if (block.check_body() != nullptr) return {};
     if (end - size != taken_) { // the lost blocks may have held a newer version of this block's first key
         const Bytes first = block.first_record(0).key;
         add_loss(losses, footer_ && footer_->single_version ? std::string(first) : after(first));

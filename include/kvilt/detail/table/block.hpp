@@ -22,7 +22,7 @@ namespace kvilt::table_file {
 inline constexpr std::size_t skip_max = 255;
 inline constexpr std::size_t expansion_max = 1024; // maximum ratio of a body's size to its stored size
 
-// A view of an 8-byte-aligned block body in memory. The body must pass body_defect() before it is searched or read.
+// A view of an 8-byte-aligned block body in memory. The body must pass check_body() before it is searched or read.
 class BlockView {
 public:
     BlockView() = default;
@@ -122,10 +122,10 @@ public:
 
     // Describes the corruption in the body, or returns null if there is none. In a valid body the entries are
     // contiguous and sorted, and the heads, offsets and padding match them.
-    const char* body_defect() const noexcept;
+    const char* check_body() const noexcept;
 
 private:
-    const char* group_defect(const char* at, Record& first, const char*& end) const noexcept;
+    const char* check_group(const char* at, Record& first, const char*& end) const noexcept;
 
     // `order` is the result of comparing the two keys.
     static bool in_order(int order, Sequence before, Sequence after) noexcept {
@@ -142,7 +142,7 @@ private:
     }
 
     // Compares eight bytes at a time, so it may read up to eight bytes past the end of either range.
-    static bool alike(const char* a, const char* b, std::size_t count) noexcept {
+    static bool equal_bytes(const char* a, const char* b, std::size_t count) noexcept {
         for (; count > 8; a += 8, b += 8, count -= 8)
             if (coding::load<std::uint64_t>(a) != coding::load<std::uint64_t>(b)) return false;
         return count == 0 || (coding::load<std::uint64_t>(a) ^ coding::load<std::uint64_t>(b)) << (64 - 8 * count) == 0;
@@ -161,7 +161,7 @@ private:
 
 // This is a hot path: it runs on the first read of every block, typically 4 KiB of short entries. It therefore avoids
 // calls and compares eight bytes at a time. The over-read is safe because at least one head follows every entry.
-inline const char* BlockView::body_defect() const noexcept {
+inline const char* BlockView::check_body() const noexcept {
     if (entries_bytes_ == 0) return "the block's size fields are inconsistent";
     const char* at = data_;
     const char* prefix = nullptr;
@@ -172,7 +172,7 @@ inline const char* BlockView::body_defect() const noexcept {
         if (end == nullptr) [[unlikely]] {
             Record first; // copies, so that `record` and `end` can stay in registers
             const char* group_end = nullptr;
-            if (const char* why = group_defect(at, first, group_end)) return why;
+            if (const char* why = check_group(at, first, group_end)) return why;
             record = first;
             end = group_end;
         } else if (!entry::padding_is_zero(record, end)) {
@@ -181,7 +181,7 @@ inline const char* BlockView::body_defect() const noexcept {
         if (offset(restart) != static_cast<std::size_t>(at - data_)) return "an offset does not match its entry";
         const char* const key = record.key.data();
         if (restart == 0) prefix = key;
-        if (record.key.size() < skip_ || !alike(key, prefix, skip_)) return "a key lacks the common prefix";
+        if (record.key.size() < skip_ || !equal_bytes(key, prefix, skip_)) return "a key lacks the common prefix";
         const std::uint64_t its_head = head_of(key + skip_, record.key.size() - skip_);
         if (head(restart) != its_head) return "a key head does not match its key";
         if (restart != 0 && its_head <= head_before) { // otherwise the heads prove the order
@@ -200,8 +200,8 @@ inline const char* BlockView::body_defect() const noexcept {
 
 // Validates the group at `at`, including the order of its last entry and the next restart point. Sets `first` to its
 // first entry, which the caller validates, and `end` to the end of its padding.
-[[gnu::noinline]] inline const char* BlockView::group_defect(const char* at, Record& first,
-                                                             const char*& end) const noexcept {
+[[gnu::noinline]] inline const char* BlockView::check_group(const char* at, Record& first,
+                                                            const char*& end) const noexcept {
     constexpr const char* malformed = "an entry is malformed";
     constexpr const char* unordered = "entries are out of order";
     if (!restart_point::read_first_of_group(at, entries_end(), first)) return malformed;
@@ -258,7 +258,7 @@ struct BlockTrailer {
         coding::store(at + 16, checksum64({block, stored_bytes - 8}, seed));
     }
 
-    // Decodes the trailer without validating it. Do not trust the sizes until defect() has returned null.
+    // Decodes the trailer without validating it. Do not trust the sizes until check() has returned null.
     static BlockTrailer read(Bytes stored) noexcept {
         const char* const at = stored.data() + stored.size() - bytes;
         return {coding::load<std::uint32_t>(at), coding::load<std::uint32_t>(at + 4),
@@ -268,7 +268,7 @@ struct BlockTrailer {
 
     // Verifies the checksum, sizes and padding of a stored block, but not its body. Describes the corruption, or
     // returns null if there is none. `stored` must be at least as long as a trailer.
-    const char* defect(Bytes stored, std::uint64_t seed) const noexcept {
+    const char* check(Bytes stored, std::uint64_t seed) const noexcept {
         const Bytes covered = stored.substr(0, stored.size() - 8);
         if (coding::load<std::uint64_t>(stored.data() + covered.size()) != checksum64(covered, seed))
             return "the block's checksum does not match";

@@ -163,7 +163,7 @@ private:
     bool worth_rewriting(const Reader& reader, [[maybe_unused]] const Snapshots& snapshots,
                          const RangeTombstones* erased) const {
         const TableFile& file = reader.file();
-        if (erased != nullptr && any_hides_in(*erased, file)) return true;
+        if (erased != nullptr && any_may_cover(*erased, file)) return true;
         if constexpr (TableDirectory::Retention::expires)
             if (file.deadlines.any_expired(snapshots.expired_until)) return true;
         return file.tombstones != 0 || !reader.single_version() || file.bytes < file_bytes_max_ / 2;

@@ -11,25 +11,25 @@
 namespace kvilt::table {
 
 // Whether the file may contain a record that the tombstone covers.
-inline bool hides_in(const RangeTombstone& tombstone, const TableFile& file) noexcept {
+inline bool may_cover(const RangeTombstone& tombstone, const TableFile& file) noexcept {
     return file.sequence_lowest < tombstone.sequence && file.erased_until < tombstone.sequence &&
            tombstone.overlaps(file.key_first, file.key_last);
 }
-inline bool any_hides_in(const RangeTombstones& erased, const TableFile& file) noexcept {
+inline bool any_may_cover(const RangeTombstones& erased, const TableFile& file) noexcept {
     for (const RangeTombstone& one : erased.elements())
-        if (hides_in(one, file)) return true;
+        if (may_cover(one, file)) return true;
     return false;
 }
 
 // Whether the tombstone covers every record in the file.
-inline bool hides_all_of(const RangeTombstone& tombstone, const TableFile& file) noexcept {
+inline bool covers_all_of(const RangeTombstone& tombstone, const TableFile& file) noexcept {
     return file.sequence_highest < tombstone.sequence && tombstone.covers(file.key_first, file.key_last);
 }
 
 // The files that are entirely covered, and the tombstones that cover nothing in the remaining files.
 struct ErasedFiles {
     std::vector<std::uint64_t> files{};
-    std::vector<Sequence> hiding_nothing{};
+    std::vector<Sequence> obsolete_tombstones{};
 };
 
 template <class Version>
@@ -38,23 +38,23 @@ ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) {
     std::vector<bool> needed(erased.elements().size());
     for (const TableFile& file : version.files()) {
         bool all = false;
-        for (const RangeTombstone& one : erased.elements()) all = all || hides_all_of(one, file);
+        for (const RangeTombstone& one : erased.elements()) all = all || covers_all_of(one, file);
         if (all)
             found.files.push_back(file.number);
         else
             for (std::size_t at = 0; at < needed.size(); ++at)
-                if (hides_in(erased.elements()[at], file)) needed[at] = true;
+                if (may_cover(erased.elements()[at], file)) needed[at] = true;
     }
     for (std::size_t at = 0; at < needed.size(); ++at)
-        if (!needed[at]) found.hiding_nothing.push_back(erased.elements()[at].sequence);
+        if (!needed[at]) found.obsolete_tombstones.push_back(erased.elements()[at].sequence);
     return found;
 }
 
 // Estimates how many bytes of the file the tombstone covers.
 template <class Reader>
-std::uint64_t hidden_bytes(const RangeTombstone& tombstone, const TableFile& file, const Reader& reader) {
-    if (!hides_in(tombstone, file)) return 0;
-    return hides_all_of(tombstone, file) ? file.bytes : reader.bytes_between(tombstone.from, tombstone.to);
+std::uint64_t covered_bytes(const RangeTombstone& tombstone, const TableFile& file, const Reader& reader) {
+    if (!may_cover(tombstone, file)) return 0;
+    return covers_all_of(tombstone, file) ? file.bytes : reader.bytes_between(tombstone.from, tombstone.to);
 }
 
 // Picks a file to rewrite within its run because range tombstones cover at least a quarter of it. Every read has to
@@ -66,10 +66,10 @@ std::optional<CompactionPlan> pick_erased(const Version<Reader>& version, const 
     for (std::size_t run = version.runs(); run-- > 0;)
         for (std::size_t at = version.bounds(run).begin; at < version.bounds(run).end; ++at) {
             const TableFile& file = version.files()[at];
-            std::uint64_t hidden = 0;
+            std::uint64_t covered = 0;
             for (const RangeTombstone& one : erased.elements())
-                hidden += hidden_bytes(one, file, *version.open_files()[at].reader);
-            if (hidden != 0 && (any || hidden >= file.bytes / 4))
+                covered += covered_bytes(one, file, *version.open_files()[at].reader);
+            if (covered != 0 && (any || covered >= file.bytes / 4))
                 return CompactionPlan{.inputs = {at}, .level = file.level, .run = file.run, .rewrite = true};
         }
     return std::nullopt;

@@ -21,8 +21,8 @@ struct FileParts {
     Footer footer{};
     IndexView index{};
 
-    KVILT_DECL std::unexpected<Error> damaged(std::uint64_t offset, const char* why) const;
-    KVILT_DECL std::unexpected<Error> damaged(const char* why) const;
+    KVILT_DECL std::unexpected<Error> corruption(std::uint64_t offset, const char* why) const;
+    KVILT_DECL std::unexpected<Error> corruption(const char* why) const;
 
     // Verifies a stored block's checksum and trailer, but not the structure of its body.
     KVILT_DECL Result<BlockTrailer> check_stored(std::size_t block, Bytes stored) const;
@@ -36,10 +36,11 @@ struct FileParts {
         auto opened = blocks.open(context, path);
         if (!opened && opened.error() == Errc::not_found) opened = blocks.open(context, path + new_table_suffix);
         KVILT_TRY_ASSIGN(bytes, std::move(opened));
-        if (bytes != file.bytes || bytes < Footer::bytes) return damaged("the file size does not match the manifest");
+        if (bytes != file.bytes || bytes < Footer::bytes)
+            return corruption("the file size does not match the manifest");
         KVILT_TRY_ASSIGN(end, blocks.tail(path, bytes - Footer::bytes));
         const auto read = Footer::read(end, bytes);
-        if (!read) return damaged(read.error());
+        if (!read) return corruption(read.error());
         footer = *read;
         return check_footer(context, file, reads(footer.compression));
     }

@@ -5,23 +5,23 @@
 
 namespace kvilt::table_file {
 
-KVILT_DECL std::unexpected<Error> FileParts::damaged(std::uint64_t offset, const char* why) const {
+KVILT_DECL std::unexpected<Error> FileParts::corruption(std::uint64_t offset, const char* why) const {
     return failure(Errc::corruption, "read SSTable",
                    path + ": at offset " + std::to_string(offset) + ": " + why + damage_cure);
 }
 
-KVILT_DECL std::unexpected<Error> FileParts::damaged(const char* why) const {
+KVILT_DECL std::unexpected<Error> FileParts::corruption(const char* why) const {
     return failure(Errc::corruption, "read SSTable", path + ": " + why + damage_cure);
 }
 
 KVILT_DECL Result<BlockTrailer> FileParts::check_stored(std::size_t block, Bytes stored) const {
-    const BlockPlace place = index.place(block);
+    const BlockHandle handle = index.handle(block);
     const BlockTrailer trailer = BlockTrailer::read(stored);
-    if (const char* why = trailer.defect(stored, footer.seed(place.offset))) return damaged(place.offset, why);
-    if (trailer.count != place.count || trailer.skip != place.skip)
-        return damaged(place.offset, "the block does not match the index");
+    if (const char* why = trailer.check(stored, footer.seed(handle.offset))) return corruption(handle.offset, why);
+    if (trailer.count != handle.count || trailer.skip != handle.skip)
+        return corruption(handle.offset, "the block does not match the index");
     if (trailer.compression != compression::Kind::none && trailer.compression != footer.compression)
-        return damaged(place.offset, "the block's compression type does not match the footer");
+        return corruption(handle.offset, "the block's compression type does not match the footer");
     return trailer;
 }
 
@@ -34,12 +34,12 @@ KVILT_DECL Result<void> FileParts::check_sections(Bytes tail, std::uint64_t from
 
 KVILT_DECL Result<void> FileParts::check_padding(Bytes bytes, std::uint64_t from) const {
     if (zeros(bytes.substr(footer.data_bytes - from, footer.filter_offset() - footer.data_bytes))) return {};
-    return damaged("the padding before the filter is not zero");
+    return corruption("the padding before the filter is not zero");
 }
 
 KVILT_DECL Result<void> FileParts::check_filter(std::uint64_t checksum) const {
     if (checksum == footer.filter_checksum) return {};
-    return damaged(footer.filter_offset(), "the filter's checksum does not match");
+    return corruption(footer.filter_offset(), "the filter's checksum does not match");
 }
 
 KVILT_DECL Result<void> FileParts::check_index(Bytes tail, std::uint64_t from) {
@@ -48,12 +48,12 @@ KVILT_DECL Result<void> FileParts::check_index(Bytes tail, std::uint64_t from) {
         return checksum64(part(offset, length), footer.seed(offset)) == checksum;
     };
     if (!matches(footer.index_offset(), footer.index_bytes, footer.index_checksum))
-        return damaged(footer.index_offset(), "the index's checksum does not match");
+        return corruption(footer.index_offset(), "the index's checksum does not match");
     if (!matches(footer.properties_offset(), footer.properties_bytes, footer.properties_checksum))
-        return damaged(footer.properties_offset(), "the checksum of the properties block does not match");
+        return corruption(footer.properties_offset(), "the checksum of the properties block does not match");
     if (const char* why = index.open(part(footer.index_offset(), footer.index_bytes), footer.data_bytes,
                                      footer.compression != compression::Kind::none))
-        return damaged(footer.index_offset(), why);
+        return corruption(footer.index_offset(), why);
     return {};
 }
 
@@ -68,7 +68,7 @@ KVILT_DECL Result<void> FileParts::check_footer(const TableContext& context, con
                       ": open the store with the kvilt release that wrote it");
     if (footer.identity != context.identity) return refuse("the file belongs to another store");
     if (footer.number != file.number)
-        return damaged("the file is a different SSTable of this store that has been renamed");
+        return corruption("the file is a different SSTable of this store that has been renamed");
     if (!readable)
         return refuse(std::string("the file is compressed with ") + std::string(name_of(footer.compression)) +
                       ": open the store with that compression policy");
@@ -77,13 +77,13 @@ KVILT_DECL Result<void> FileParts::check_footer(const TableContext& context, con
 
 KVILT_DECL Result<void> FileParts::check_properties(Bytes properties_bytes, const TableFile& file) const {
     const auto properties = Properties::decode(properties_bytes);
-    if (!properties) return damaged(footer.properties_offset(), "the properties block is malformed");
+    if (!properties) return corruption(footer.properties_offset(), "the properties block is malformed");
     TableFile stored = properties->table_file(file.number, file.bytes);
     stored.level = file.level;
     stored.run = file.run;
     stored.deadlines = file.deadlines;
     stored.erased_until = file.erased_until;
-    return stored == file ? Result<void>() : damaged("the properties block does not match the manifest");
+    return stored == file ? Result<void>() : corruption("the properties block does not match the manifest");
 }
 
 } // namespace kvilt::table_file

@@ -22,7 +22,7 @@ namespace kvilt::table_file {
 inline constexpr std::size_t index_trailer_bytes = 16;
 inline constexpr std::uint64_t file_bytes_max = std::uint64_t{1} << 43; // 40 bits, in units of 8 bytes
 
-struct BlockPlace {
+struct BlockHandle {
     std::uint64_t offset = 0;
     std::size_t count = 0;
     std::size_t skip = 0;
@@ -30,7 +30,7 @@ struct BlockPlace {
     std::uint64_t packed() const noexcept {
         return offset / 8 | std::uint64_t{count} << 40 | std::uint64_t{skip} << 56;
     }
-    static BlockPlace unpack(std::uint64_t packed) noexcept {
+    static BlockHandle unpack(std::uint64_t packed) noexcept {
         return {(packed & ((std::uint64_t{1} << 40) - 1)) * 8, packed >> 40 & 0xffff, packed >> 56};
     }
 };
@@ -38,14 +38,14 @@ struct BlockPlace {
 // Not thread-safe.
 class IndexBuilder {
 public:
-    void add(const BlockPlace& place, std::uint64_t address, Bytes separator) {
-        places_.push_back(place.packed());
+    void add(const BlockHandle& handle, std::uint64_t address, Bytes separator) {
+        handles_.push_back(handle.packed());
         addresses_.push_back(address);
         separators_.append(separator);
         ends_.push_back(separators_.size());
     }
 
-    std::size_t blocks() const noexcept { return places_.size(); }
+    std::size_t blocks() const noexcept { return handles_.size(); }
 
     // Returns an empty string if the separators are too large for the format.
     KVILT_DECL std::string finish(bool with_addresses) const;
@@ -56,7 +56,7 @@ private:
         return Bytes(separators_).substr(from, ends_[i] - from);
     }
 
-    std::vector<std::uint64_t> places_;
+    std::vector<std::uint64_t> handles_;
     std::vector<std::uint64_t> addresses_;
     std::vector<std::size_t> ends_;
     std::string separators_;
@@ -72,14 +72,14 @@ public:
     const char* open(Bytes bytes, std::uint64_t data_bytes, bool with_addresses);
 
     std::size_t blocks() const noexcept { return blocks_; }
-    BlockPlace place(std::size_t block) const noexcept {
-        return BlockPlace::unpack(coding::load<std::uint64_t>(leaves_ + block * leaf_bytes + 8));
+    BlockHandle handle(std::size_t block) const noexcept {
+        return BlockHandle::unpack(coding::load<std::uint64_t>(leaves_ + block * leaf_bytes + 8));
     }
     std::uint64_t end(std::size_t block) const noexcept {
-        return block + 1 == blocks_ ? data_bytes_ : place(block + 1).offset;
+        return block + 1 == blocks_ ? data_bytes_ : handle(block + 1).offset;
     }
     std::uint64_t address(std::size_t block) const noexcept {
-        return addresses_ == nullptr ? place(block).offset : coding::load<std::uint64_t>(addresses_ + block * 8);
+        return addresses_ == nullptr ? handle(block).offset : coding::load<std::uint64_t>(addresses_ + block * 8);
     }
     Bytes separator(std::size_t block) const noexcept {
         const std::size_t from = block == 0 ? 0 : separator_end(block - 1);
@@ -104,7 +104,7 @@ private:
         return coding::load<std::uint32_t>(separator_ends_ + block * 4);
     }
     std::size_t first_head_at_or_above(std::uint64_t wanted) const noexcept;
-    const char* check_places() const noexcept;
+    const char* check_handles() const noexcept;
     const char* set_prefix(std::size_t bytes) noexcept;
 
     const char* leaves_ = nullptr;
@@ -135,22 +135,22 @@ inline const char* IndexView::open(Bytes bytes, std::uint64_t data_bytes, bool w
     separator_ends_ = separators_ - blocks * 4;
     blocks_ = blocks;
     data_bytes_ = data_bytes;
-    if (const char* defect = check_places()) return defect;
+    if (const char* why = check_handles()) return why;
     std::size_t from = 0;
     for (std::size_t i = 0; i < blocks_; from = separator_end(i++))
         if (separator_end(i) < from || separator_end(i) > separators) return sizes;
     if (from != separators || !separator(0).empty()) return sizes;
-    if (const char* defect = set_prefix(prefix)) return defect;
+    if (const char* why = set_prefix(prefix)) return why;
     upper_.clear();
     upper_.reserve(blocks_ / sample + 1);
     for (std::size_t i = sample; i < blocks_; i += sample) upper_.push_back(head(i));
     return nullptr;
 }
 
-inline const char* IndexView::check_places() const noexcept {
-    if (place(0).offset != 0 || address(0) != 0) return "the first block does not start at the beginning of the file";
+inline const char* IndexView::check_handles() const noexcept {
+    if (handle(0).offset != 0 || address(0) != 0) return "the first block does not start at the beginning of the file";
     for (std::size_t i = 0; i < blocks_; ++i) {
-        const BlockPlace at = place(i);
+        const BlockHandle at = handle(i);
         if (end(i) < at.offset + BlockTrailer::stored_bytes_min || at.count == 0)
             return "the index lists a block with an invalid size";
         if (i > 0 && address(i) < address(i - 1) + BlockTrailer::body_bytes_min + BlockTrailer::bytes)

@@ -12,7 +12,7 @@ KVILT_DECL std::string IndexBuilder::finish(bool with_addresses) const {
     to.reserve(blocks() * 28 + separators_.size() + 32);
     for (std::size_t i = 0; i < blocks(); ++i) {
         coding::append(to, i == 0 ? 0 : coding::head(separator(i).substr(prefix)));
-        coding::append(to, places_[i]);
+        coding::append(to, handles_[i]);
     }
     if (with_addresses)
         for (const std::uint64_t address : addresses_) coding::append(to, address);

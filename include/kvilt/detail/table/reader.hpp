@@ -124,7 +124,7 @@ public:
         if (!load()) return 0;
         const IndexView& index = parts_.index;
         return index.end(to.empty() ? index.blocks() - 1 : index.find(to, true)) -
-               index.place(index.find(from, true)).offset;
+               index.handle(index.find(from, true)).offset;
     }
 
     // A seek key for the block that lies about `offset` bytes into the file. Empty if the index cannot be read.
@@ -181,8 +181,8 @@ private:
             KVILT_TRY_ASSIGN(block, blocks.verify(parts, number, pin));
             const Bytes separator = parts.index.separator(number);
             if (separator > block.first_record(0).key || (number > 0 && separator < key_before))
-                return parts.damaged(parts.index.place(number).offset,
-                                     "a separator in the index does not match the block");
+                return parts.corruption(parts.index.handle(number).offset,
+                                        "a separator in the index does not match the block");
             block.for_each([&](const Record& record) {
                 ++counted.entries;
                 counted.tombstones += record.cell.kind == Kind::tombstone ? 1 : 0;
@@ -190,7 +190,7 @@ private:
             });
         }
         if (counted.entries != file_.entries || counted.tombstones != file_.tombstones)
-            return parts.damaged("the number of entries does not match the properties block");
+            return parts.corruption("the number of entries does not match the properties block");
         return file_.bytes;
     }
 

@@ -159,9 +159,9 @@ private:
         const std::size_t half_window_bytes = use_ == reads::CacheUse::bypass ? 512_KiB : 4_MiB;
         const auto block_bytes = static_cast<std::size_t>(block_.entries_end() - block_.entry_at(0));
         const std::size_t blocks_max = std::clamp<std::size_t>(half_window_bytes >> std::bit_width(block_bytes), 1, 64);
-        const std::size_t come = std::min(++blocks_walked_, blocks_max);
-        if (blocks_walked_ < begins_after || (blocks_walked_ & (come - 1)) != 0 || left == 0) return;
-        const std::size_t count = std::min(left, 2 * come);
+        const std::size_t walked = std::min(++blocks_walked_, blocks_max);
+        if (blocks_walked_ < begins_after || (blocks_walked_ & (walked - 1)) != 0 || left == 0) return;
+        const std::size_t count = std::min(left, 2 * walked);
         const std::size_t first = forwards ? here : here - count;
         reader_->blocks_.read_ahead(reader_->parts_, first, first + count);
     }
@@ -242,8 +242,8 @@ private:
         record_ = group_.record();
     }
     [[gnu::cold, gnu::noinline]] void report_changed_entry() {
-        status_ = reader_->parts_.damaged(reader_->parts_.index.place(number_).offset,
-                                          "an entry changed after its block was verified");
+        status_ = reader_->parts_.corruption(reader_->parts_.index.handle(number_).offset,
+                                             "an entry changed after its block was verified");
     }
     [[gnu::noinline]] void leave_group_forwards() {
         prefetch_ahead(prefetch_distance_, group_lines);

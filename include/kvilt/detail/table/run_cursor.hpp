@@ -27,7 +27,7 @@ public:
     }
     // The three steps of a seek: see TableReader::Cursor.
     void seek_index(Bytes key) {
-        if (open(place_of(find_file(files_, key, coding::head(key))))) cursor_->seek_index(key);
+        if (open(index_of(find_file(files_, key, coding::head(key))))) cursor_->seek_index(key);
     }
     void seek_block(Bytes key) {
         if (cursor_) cursor_->seek_block(key);
@@ -50,7 +50,7 @@ public:
     void seek_before(Bytes key) {
         const OpenFile<Reader>* end = std::partition_point(files_.data(), files_.data() + files_.size(),
                                                            [key](const auto& file) { return file.first < key; });
-        if (!open(place_of(end) - 1)) return;
+        if (!open(index_of(end) - 1)) return;
         cursor_->seek_before(key);
         enter_previous_file_at_start();
     }
@@ -74,22 +74,22 @@ public:
     }
 
 private:
-    std::size_t place_of(const OpenFile<Reader>* file) const noexcept {
+    std::size_t index_of(const OpenFile<Reader>* file) const noexcept {
         return static_cast<std::size_t>(file - files_.data());
     }
 
-    // Switches to the file at index `place`. If the index is out of range (-1 wraps around), invalidates the cursor and
+    // Switches to the file at index `index`. If the index is out of range (-1 wraps around), invalidates the cursor and
     // returns false.
-    bool open(std::size_t place) {
-        if (place >= files_.size()) {
+    bool open(std::size_t index) {
+        if (index >= files_.size()) {
             cursor_.reset();
             return false;
         }
         if (!cursor_)
-            cursor_.emplace(*files_[place].reader, use_);
-        else if (place_ != place)
-            cursor_->switch_to(*files_[place].reader); // a new cursor would free the last key
-        place_ = place;
+            cursor_.emplace(*files_[index].reader, use_);
+        else if (file_index_ != index)
+            cursor_->switch_to(*files_[index].reader); // a new cursor would free the last key
+        file_index_ = index;
         return true;
     }
 
@@ -102,21 +102,21 @@ private:
             open_previous_file();
     }
     [[gnu::noinline]] void open_next_file() {
-        while (!cursor_->valid() && cursor_->status() && place_ + 1 < files_.size()) {
-            open(place_ + 1);
+        while (!cursor_->valid() && cursor_->status() && file_index_ + 1 < files_.size()) {
+            open(file_index_ + 1);
             cursor_->seek_first();
         }
     }
     [[gnu::noinline]] void open_previous_file() {
-        while (!cursor_->valid() && cursor_->status() && place_ != 0) {
-            open(place_ - 1);
+        while (!cursor_->valid() && cursor_->status() && file_index_ != 0) {
+            open(file_index_ - 1);
             cursor_->seek_last();
         }
     }
 
     std::span<const OpenFile<Reader>> files_{};
     reads::CacheUse use_ = reads::CacheUse::fill;
-    std::size_t place_ = 0;
+    std::size_t file_index_ = 0;
     std::optional<typename Reader::Cursor> cursor_{};
 };
 

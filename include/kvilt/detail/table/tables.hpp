@@ -264,10 +264,10 @@ public:
     [[gnu::noinline]] ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
         return table::find_erased(version, erased);
     }
-    std::uint64_t hidden_bytes(const Version& version, const RangeTombstone& tombstone) const {
+    std::uint64_t covered_bytes(const Version& version, const RangeTombstone& tombstone) const {
         std::uint64_t bytes = 0;
         for (const auto& file : version.open_files())
-            bytes += table::hidden_bytes(tombstone, file.reader->file(), *file.reader);
+            bytes += table::covered_bytes(tombstone, file.reader->file(), *file.reader);
         return bytes;
     }
 
@@ -383,7 +383,7 @@ private:
         const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
         const TableFile& input = file.reader->file();
         bool has_garbage =
-            input.tombstones != 0 || !file.reader->single_version() || (erased && any_hides_in(*erased, input));
+            input.tombstones != 0 || !file.reader->single_version() || (erased && any_may_cover(*erased, input));
         if constexpr (Retention::expires) has_garbage |= input.deadlines.any_expired(snapshots.expired_until);
         RunWriter<Directory> writer(directory_, file.level, file.run, ~std::uint64_t{0}, snapshots, {*current_, run},
                                     erased);
@@ -411,7 +411,7 @@ private:
         if (version.runs() > 1) return false;
         if (erased != nullptr)
             for (const TableFile& file : version.files())
-                if (any_hides_in(*erased, file)) return false;
+                if (any_may_cover(*erased, file)) return false;
         if constexpr (Retention::expires)
             for (const TableFile& file : version.files())
                 if (file.deadlines.any_expired(snapshots.expired_until)) return false;

@@ -10,13 +10,13 @@ KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& pa
     const auto read = [&](std::uint64_t offset, std::uint64_t count, std::string& to) -> Result<void> {
         to.resize(static_cast<std::size_t>(count));
         KVILT_TRY_ASSIGN(got, file.read_at(offset, to.data(), to.size()));
-        return got == count ? Result<void>() : parts.damaged("the file is truncated");
+        return got == count ? Result<void>() : parts.corruption("the file is truncated");
     };
     KVILT_TRY_ASSIGN(bytes, file.size());
     std::string tail;
     KVILT_TRY(read(bytes - std::min<std::uint64_t>(bytes, Footer::bytes), Footer::bytes, tail));
     const auto footer = Footer::read(tail, bytes);
-    if (!footer) return parts.damaged(footer.error());
+    if (!footer) return parts.corruption(footer.error());
     if (!footer->is_supported())
         return failure(Errc::incompatible, "read SSTable",
                        path + " has a format version that this build of kvilt cannot read");
@@ -27,7 +27,7 @@ KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& pa
     std::string chunk;
     std::uint64_t chunk_offset = 0;
     for (std::size_t block = 0; block < parts.index.blocks(); ++block) {
-        const std::uint64_t begin = parts.index.place(block).offset;
+        const std::uint64_t begin = parts.index.handle(block).offset;
         const std::uint64_t end = parts.index.end(block);
         if (end > chunk_offset + chunk.size()) {
             chunk_offset = begin;

@@ -53,18 +53,18 @@ public:
     }
 
     // The tombstones up to `sequence` whose covered records are invisible to all current and future readers.
-    RangeTombstonesPtr hiding_until(Sequence sequence) const {
+    RangeTombstonesPtr droppable_until(Sequence sequence) const {
         const RangeTombstonesPtr all = of_view();
         if (all == nullptr) return nullptr;
         const Sequence until = std::min(sequence, state_.snapshots.oldest());
         return all->newest() <= until ? all : set_of(some(all, [&](Sequence one) { return one <= until; }));
     }
 
-    // hiding_until() for compactions. A compaction may drop covered records only once the tombstone is in the manifest,
-    // because a power failure could still lose a tombstone that is only in the WAL.
-    RangeTombstonesPtr hiding() const KVILT_REQUIRES(maintainer_lock) {
+    // droppable_until() for compactions. A compaction may drop covered records only once the tombstone is in the
+    // manifest, because a power failure could still lose a tombstone that is only in the WAL.
+    RangeTombstonesPtr droppable() const KVILT_REQUIRES(maintainer_lock) {
         const auto& known = state_.manifest().state().range_tombstones;
-        return known.empty() ? nullptr : hiding_until(known.back().sequence);
+        return known.empty() ? nullptr : droppable_until(known.back().sequence);
     }
 
     // Whether flushing the active memtable would free at least as many SSTable bytes, through its range tombstones, as
@@ -120,7 +120,8 @@ private:
     // Estimates the bytes covered by range tombstones added since the last call.
     void examine(const RangeTombstones& all) KVILT_REQUIRES(maintainer_lock) {
         for (const RangeTombstone& one : all.elements())
-            if (one.sequence > examined_) waiting_bytes_ += state_.tables->hidden_bytes(*state_.tables->current(), one);
+            if (one.sequence > examined_)
+                waiting_bytes_ += state_.tables->covered_bytes(*state_.tables->current(), one);
         examined_ = all.newest();
     }
 

@@ -45,7 +45,7 @@ public:
             // first.
             if (flushing_->has_parts && state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
             flush_ = state_.tables->plan_flush(FlushSource<P>(state_, *flushing_), state_.snapshots.list(),
-                                               erased_ranges_.hiding_until(std::max(flushing_->highest, synced_)));
+                                               erased_ranges_.droppable_until(std::max(flushing_->highest, synced_)));
         }
         auto flush = std::move(flush_); // on an error or exception, the job is destroyed and deletes its files
         auto done = flush->step(bytes);
@@ -81,7 +81,7 @@ public:
         KVILT_EXCLUDES(writer_lock) {
         if (!job_) {
             KVILT_TRY(drop_erased_files());
-            job_ = state_.tables->plan(current(), state_.snapshots.list(), everything, erased_ranges_.hiding());
+            job_ = state_.tables->plan(current(), state_.snapshots.list(), everything, erased_ranges_.droppable());
         }
         if (!job_) return false;
         [[maybe_unused]] TaskTimer<P> timer(state_, Task::compaction);
@@ -193,7 +193,7 @@ public:
         if (job_) return {};
         for (std::size_t slice = 0; job_ || slice < slices_max; ++slice) {
             if (!job_)
-                job_ = state_.tables->plan_small_files(current(), state_.snapshots.list(), erased_ranges_.hiding());
+                job_ = state_.tables->plan_small_files(current(), state_.snapshots.list(), erased_ranges_.droppable());
             if (!job_) break;
             KVILT_TRY(compact_slice(slice_bytes));
         }
@@ -213,7 +213,7 @@ public:
         if (job_ || space_score(idle) <= 1) return false;
         KVILT_TRY(drop_erased_files()); // much cheaper, and may be enough
         if (space_score(idle) <= 1) return false;
-        job_ = state_.tables->plan_for_space(current(), state_.snapshots.list(), erased_ranges_.hiding());
+        job_ = state_.tables->plan_for_space(current(), state_.snapshots.list(), erased_ranges_.droppable());
         space_merge_started_ = job_ != nullptr;
         return space_merge_started_;
     }
@@ -232,7 +232,7 @@ public:
         written_before_ = written;
         if (job_ || !read_mostly) return false;
         job_ = state_.tables->plan_for_reads(current(), state_.snapshots.list(), reads - reads_at_last_change_,
-                                             erased_ranges_.hiding());
+                                             erased_ranges_.droppable());
         if (!job_) return false;
         restart_read_count(); // even if the job fails, so that a retry needs as many reads again
         return true;
@@ -307,12 +307,12 @@ private:
 
     // Drops the files that range tombstones cover entirely, and the tombstones that no longer cover anything.
     Result<void> drop_erased_files() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        const RangeTombstonesPtr hiding = erased_ranges_.hiding();
-        if (hiding == nullptr) return {};
-        auto found = state_.tables->find_erased(current(), *hiding);
-        if (found.files.empty() && found.hiding_nothing.empty()) return {};
+        const RangeTombstonesPtr droppable = erased_ranges_.droppable();
+        if (droppable == nullptr) return {};
+        auto found = state_.tables->find_erased(current(), *droppable);
+        if (found.files.empty() && found.obsolete_tombstones.empty()) return {};
         return commit_edit({.tables = {.added = {}, .removed = std::move(found.files)},
-                            .hiding_nothing = std::move(found.hiding_nothing)},
+                            .obsolete_tombstones = std::move(found.obsolete_tombstones)},
                            nullptr);
     }
 
@@ -359,7 +359,7 @@ private:
         KVILT_EXCLUDES(writer_lock) {
         const auto& in_manifest = state_.manifest().state().range_tombstones;
         const RangeTombstonesPtr erased =
-            erased_ranges_.hiding_until(std::max(synced_, in_manifest.empty() ? 0 : in_manifest.back().sequence));
+            erased_ranges_.droppable_until(std::max(synced_, in_manifest.empty() ? 0 : in_manifest.back().sequence));
         if (erased != nullptr) // no tombstone is removed here, because some may still cover records in a memtable
             if (auto found = state_.tables->find_erased(current(), *erased); !found.files.empty())
                 KVILT_TRY(commit_edit({.tables = {.added = {}, .removed = std::move(found.files)}}, nullptr));
@@ -419,17 +419,17 @@ private:
         auto prepared = state_.tables->prepare(edit.tables);
         auto next = std::make_unique<SuperVersion<P>>();
         state_.prepare_to_free(flushed == nullptr ? std::vector<SegmentNumber>() : flushed->segments, 3);
-        const std::vector<Sequence> hiding_nothing = edit.hiding_nothing;
+        const std::vector<Sequence> obsolete_tombstones = edit.obsolete_tombstones;
         auto recorded = state_.manifest().append(std::move(edit));
         if (!recorded) return state_.health.enter_read_only(std::move(recorded).error());
-        install(std::move(prepared), std::move(next), flushed, hiding_nothing);
+        install(std::move(prepared), std::move(next), flushed, obsolete_tombstones);
         state_.epochs.collect();
         return {};
     }
 
     // Publishes a SuperVersion with the new SSTables and without the flushed memtable.
     void install(typename Tables::Prepared prepared, std::unique_ptr<SuperVersion<P>> next,
-                 MemTableInstance<P>* flushed, const std::vector<Sequence>& hiding_nothing)
+                 MemTableInstance<P>* flushed, const std::vector<Sequence>& obsolete_tombstones)
         KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         const auto* previous = state_.tables->current();
         ReclaimEpoch previous_birth_epoch = 0;
@@ -439,7 +439,7 @@ private:
             previous_birth_epoch = next->tables_birth_epoch;
             next->tables = state_.tables->install(std::move(prepared));
             next->tables_birth_epoch = state_.epochs.now();
-            if (!hiding_nothing.empty()) ErasedRanges<P>::remove(next->range_tombstones, hiding_nothing);
+            if (!obsolete_tombstones.empty()) ErasedRanges<P>::remove(next->range_tombstones, obsolete_tombstones);
             if (flushed != nullptr) {
                 for (next->oldest = next->active; next->oldest->older != flushed;) next->oldest = next->oldest->older;
                 --next->frozen;

@@ -196,7 +196,7 @@ private:
         Pin fresh = Cache::allocate(bytes, data);
         KVILT_TRY(blocks.read(parts.path, begin, data, bytes));
         if (checksum64({data, bytes}, 0) != page_checksums_[page - section_begin(parts.footer) / page_bytes])
-            return parts.damaged(begin, "the filter changed after it was verified");
+            return parts.corruption(begin, "the filter changed after it was verified");
         pin = blocks.cache().insert(key, std::move(fresh), {});
         return {};
     }
