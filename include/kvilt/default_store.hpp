@@ -26,6 +26,7 @@ Result<Database> Database::open(const std::string& directory, const DatabaseOpti
     using S = std::conditional_t<std::is_void_v<Unused>, DefaultStore, Unused>; // dependent, so instantiated on use
     const typename S::Options chosen{.memtable = {.bytes_max = options.memtable_bytes_max},
                                      .log = {.sync = options.sync_every_write ? Sync::every_write : Sync::never},
+                                     .memory_bytes_max = options.memory_bytes_max,
                                      .read_only = options.read_only,
                                      .create = options.create,
                                      .lock_timeout = options.lock_timeout};

@@ -20,6 +20,11 @@ struct DatabaseOptions {
     ///
     /// A larger memtable reduces compaction work, but uses more memory and lengthens recovery.
     std::size_t memtable_bytes_max = 64_MiB;
+    /// A budget in bytes for the memtables and the WAL segments, of at least 1 MiB, or 0 for no budget.
+    ///
+    /// It caps the memtable at a twelfth of the budget. SSTables are read through the kernel's page cache, which the
+    /// budget does not cover.
+    std::size_t memory_bytes_max = 0;
     /// If true, opens the store for reading only. This fails with Errc::locked while a writer has the store open.
     bool read_only = false;
     /// If true, creates the store if it does not exist. Ignored if `read_only` is set.

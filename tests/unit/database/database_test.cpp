@@ -177,6 +177,8 @@ TEST_SUITE("database") {
         CHECK(Database::open("db", {.create = false, .environment = &environment}).error() == Errc::not_found);
         CHECK(Database::open("db", {.memtable_bytes_max = 1, .environment = &environment}).error() ==
               Errc::invalid_option);
+        CHECK(Database::open("db", {.memory_bytes_max = 1, .environment = &environment}).error() ==
+              Errc::invalid_option);
         Database db = open_default(world, {.sync_every_write = true});
         db.put("a", "1").value();
         const auto after = world.crash(CrashChoice::nothing_unsynced());
