@@ -260,6 +260,31 @@ TEST_CASE("erased keys stay erased if compact() has no room to rewrite their SST
     CHECK(full.store.stats().table_entries == full.model.size());
 }
 
+TEST_CASE("a large store stays writable if the disk has room for an SSTable but not for the manifest edit") {
+    FullTree<Tree> full;
+    full.world.set_capacity(memory::unlimited);
+    full.store.compact().value();
+    const std::string last(30'000, 'z'); // makes the edit larger than the manifest's spare room
+    full.store.put(last, full.value_of(0)).value();
+    full.model[last] = 0;
+    std::string table;
+    full.world.on_call([&](const Call& call) {
+        if (!call.done || call.kind != CallKind::sync || !call.path.contains("table-")) return;
+        table = call.path;
+        full.world.set_capacity(full.world.used_bytes());
+    });
+    const Result<void> flushed = full.store.flush();
+    full.world.on_call({});
+    REQUIRE(!flushed.has_value());
+    CHECK(flushed.error() == Errc::full);
+    CHECK(!full.world.files().exists(table).value());
+    full.erase_range(0, 50'000);
+    full.world.set_capacity(14_MiB);
+    REQUIRE(why(full.store.compact()) == "");
+    full.reopen();
+    CHECK(full.holds(full.store, full.model));
+}
+
 TEST_CASE("compact() on a full disk keeps what a snapshot sees") {
     FullTree<Tree> full;
     full.erase_every(7);

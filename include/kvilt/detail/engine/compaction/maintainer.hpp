@@ -14,7 +14,7 @@
 namespace kvilt::engine {
 
 // A failed call leaves the data unchanged and can be retried. The store becomes read-only only if a manifest edit fails
-// or an input is corrupt.
+// (see edit_failed()) or an input is corrupt.
 template <class P>
     requires P::tables
 class Maintainer {
@@ -421,10 +421,20 @@ private:
         state_.prepare_to_free(flushed == nullptr ? std::vector<SegmentNumber>() : flushed->segments, 3);
         const std::vector<Sequence> obsolete_tombstones = edit.obsolete_tombstones;
         auto recorded = state_.manifest().append(std::move(edit));
-        if (!recorded) return state_.health.enter_read_only(std::move(recorded).error());
+        if (!recorded) return edit_failed(std::move(recorded).error(), prepared);
         install(std::move(prepared), std::move(next), flushed, obsolete_tombstones);
         state_.epochs.collect();
         return {};
+    }
+
+    // A store that is large enough for reclaim_space() has to accept erases on a full disk. It therefore stays writable
+    // if the manifest merely had no room for the edit, for example because a cursor keeps the replaced files on disk.
+    [[gnu::cold]] Result<void> edit_failed(Error error, const typename Tables::Prepared& prepared)
+        KVILT_REQUIRES(maintainer_lock) {
+        if (error != Errc::full || state_.manifest().broken() || table_bytes() < Writer<P>::headroom_from_bytes / 2)
+            return state_.health.enter_read_only(std::move(error));
+        state_.tables->discard(prepared);
+        return std::unexpected(std::move(error));
     }
 
     // Publishes a SuperVersion with the new SSTables and without the flushed memtable.
