@@ -91,8 +91,8 @@ private:
     static constexpr std::size_t row_prefix_bytes = 20;
     static constexpr std::size_t group_entries_max = 16; // the restart interval
     // A balanced group ends once it is this many times as large as the cost of a new restart point, which is the shared
-    // prefix plus `restart_bytes` for the header, padding, head and offset. So restart points fall where keys share
-    // little.
+    // prefix plus `restart_bytes` for the header, padding, head and offset. Restart points therefore fall where
+    // keys share little.
     static constexpr std::size_t group_bytes_per_restart_byte = 4;
     static constexpr std::size_t restart_bytes = 17;
 

@@ -78,7 +78,7 @@ private:
         return static_cast<std::size_t>(file - files_.data());
     }
 
-    // Switches to the file at index `index`. If the index is out of range (-1 wraps around), invalidates the cursor and
+    // Switches to the file at `index`. If the index is out of range (-1 wraps around), invalidates the cursor and
     // returns false.
     bool open(std::size_t index) {
         if (index >= files_.size()) {
