@@ -74,6 +74,20 @@ public:
         return hash;
     }
 
+    // Loads everything that put() will need for up to 32 keys, with overlapping cache misses. Writer only.
+    void prefetch_puts(std::span<const Bytes> keys) const noexcept {
+        std::array<std::uint64_t, 32> hashes;
+        assert(keys.size() <= hashes.size());
+        for (std::size_t n = 0; n < keys.size(); ++n) hashes[n] = prepare_put(keys[n]);
+        for (std::size_t n = 0; n < keys.size(); ++n) {
+            const BucketRef bucket = bucket_of(hashes[n]);
+            if (const LogRecord* const record = bucket.first_tagged(hashes[n]))
+                LogRecord::prefetch(record);
+            else
+                bucket.prefetch_directory_bits(hashes[n]);
+        }
+    }
+
     LogRecord* put(LogRecord* record) { return put(record, hash_of(record->key())); }
     LogRecord* put(LogRecord* record, std::uint64_t hash) {
         const Bytes key = record->key();
@@ -95,10 +109,24 @@ public:
         return nullptr;
     }
 
+    // The filter slows down lookups of keys that are present by about 5%, so a thread consults it only while some of
+    // its recent lookups have failed.
     LogRecord* find(Bytes key) const {
         const std::uint64_t hash = hash_of(key);
         const BucketRef bucket = bucket_of(hash);
-        return bucket.may_contain(hash) ? find_in(bucket, hash, key) : nullptr;
+        if constexpr (!filtered) return find_in(bucket, hash, key);
+        constexpr unsigned filtered_after_miss = 32;
+        static thread_local unsigned filtered_lookups_left = 0; // only a hint, which all indexes may share
+        if (filtered_lookups_left != 0) {
+            if (!bucket.may_contain(hash)) {
+                filtered_lookups_left = filtered_after_miss;
+                return nullptr;
+            }
+            --filtered_lookups_left;
+        }
+        LogRecord* const record = find_in(bucket, hash, key);
+        if (record == nullptr) filtered_lookups_left = filtered_after_miss;
+        return record;
     }
 
     // Returns a mask with bit n set if records[n] is the newest record of its key. It accepts up to 32 records,

@@ -60,7 +60,11 @@ public:
     void flush() {
         std::array<Bytes, interleaved_lookups_max> keys;
         for (std::size_t n = 0; n < count_; ++n) keys[n] = records_[n]->key();
-        prefetch(index_, std::span<const Bytes>(keys.data(), count_));
+        const std::span<const Bytes> group(keys.data(), count_);
+        if constexpr (requires { index_.prefetch_puts(group); })
+            index_.prefetch_puts(group);
+        else
+            prefetch(index_, group);
         const std::size_t count = std::exchange(count_, 0);
         for (std::size_t n = 0; n < count; ++n) act_(*records_[n]);
     }
