@@ -113,9 +113,9 @@ struct TableStats {
 ///   SteppedLookupIndex, and its `Result<bool> find(Found&)` completes it. A default-constructed search has no steps.
 /// - `Cursor(const Tables&, const Version&, std::size_t run)` iterates over every record of one run, by ascending key
 ///   and then descending sequence number. Run 0 is the newest.
-/// - `static constexpr bool stable_records` is true if a cursor's record stays valid as long as the version does.
-///   Otherwise it is valid only until the cursor moves. The exception is a key that does not directly precede its
-///   stamp or value in memory, such as a prefix-compressed key, which survives only one `next()` or `previous()`.
+/// - `static constexpr bool stable_values` is true if the value and stamp of a cursor's record stay valid as long as
+///   the version does, and so does a key that directly precedes them in memory. Otherwise they are valid only until the
+///   cursor moves. **Every key must survive one `next()` or `previous()`**, because scans do not copy keys.
 ///
 /// A cursor has `seek_first()`, `seek_last()`, `next()`, `previous()`, `valid()`, `record()` and `status()`, and
 /// becomes invalid after an error. It also has these members:

@@ -16,7 +16,7 @@ class CachedBlocks {
 public:
     using Cache = BlockCache<Threads>;
     using Pin = typename Cache::Pin;
-    static constexpr bool stable_records = false; // a record is valid only while its block is pinned
+    static constexpr bool stable_values = false; // a value is valid only while its block is pinned
     static constexpr bool checked_once = false;
 
     explicit CachedBlocks(std::shared_ptr<Cache> cache) noexcept : cache_(std::move(cache)) {}
@@ -52,9 +52,9 @@ public:
     Result<void> prepare(const FileParts&) { return {}; }
 
     Result<BlockView> block(const FileParts& parts, std::size_t block, Pin& pin,
-                            reads::CacheUse use = reads::CacheUse::fill) const {
+                            reads::CacheUse use = reads::CacheUse::fill, typename Cache::Lines wanted = {}) const {
         const typename Cache::Key key{parts.footer.number, block};
-        if (Pin cached = cache_->find(key)) {
+        if (Pin cached = cache_->find(key, wanted)) {
             pin = std::move(cached);
             return pin.view();
         }
@@ -77,7 +77,9 @@ public:
     Result<void> entry(const FileParts& parts, std::uint64_t address, Bytes key, Record& record, Pin& pin) const {
         const std::size_t number = parts.index.block_at(address);
         const std::uint64_t offset = address - parts.index.address(number);
-        KVILT_TRY_ASSIGN(view, block(parts, number, pin));
+        const std::size_t lines = parts.footer.has_groups() ? group_lines : entry_lines;
+        KVILT_TRY_ASSIGN(view,
+                         block(parts, number, pin, reads::CacheUse::fill, {static_cast<std::size_t>(offset), lines}));
         const auto entries = static_cast<std::uint64_t>(view.entries_end() - view.entry_at(0));
         if (offset >= entries || !restart_point::read(view.entry_at(offset), view.entries_end(), key, record))
             return parts.corruption(parts.index.handle(number).offset, "its filter points to an invalid entry");

@@ -42,7 +42,7 @@ private:
 class MappedBlocks {
 public:
     struct Pin {};
-    static constexpr bool stable_records = true;
+    static constexpr bool stable_values = true;
     static constexpr bool checked_once = true;
 
     template <class NoCache>
@@ -81,7 +81,10 @@ public:
 
     void prefetch(const FileParts& parts, std::uint64_t address) const noexcept {
         if (address >= parts.footer.data_bytes) return;
-        prefetch_lines(data_ + address, 3); // enough for most entries
+        if (parts.footer.has_groups())
+            prefetch_lines(data_ + address, group_lines);
+        else
+            prefetch_lines(data_ + address, entry_lines);
     }
 
     // Whether recent accesses had to read from the device.

@@ -15,9 +15,10 @@ using golden::Pairs;
 namespace {
 
 const fs::path golden_directory = KVILT_GOLDEN_DIR;
-const std::string by_0_1_0 = "v1"; // never change these files
-const std::string by_0_6_0 = "v6"; // only the stores whose format has changed since
-const std::string by_0_9_0 = "v9"; // groups of 16 entries
+const std::string by_0_1_0 = "v1";   // never change these files
+const std::string by_0_6_0 = "v6";   // only the stores whose format has changed since
+const std::string by_0_9_0 = "v9";   // groups of 16 entries
+const std::string by_0_10_0 = "v10"; // groups of varying lengths
 const std::string by_today = "present";
 
 const std::string on_purpose =
@@ -215,6 +216,7 @@ TEST_CASE("the golden store with prefix-compressed keys is readable") {
     std::string writer = by_today;
     SUBCASE("as written today") {}
     SUBCASE("as written by 0.9.0") { writer = by_0_9_0; }
+    SUBCASE("as written by 0.10.0") { writer = by_0_10_0; }
     const auto world = copy_of(writer, "urls");
     auto store = golden::Tree::open("urls", {}, world->environment()).value();
     const Pairs wanted = expected("urls");

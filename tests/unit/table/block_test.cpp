@@ -21,8 +21,8 @@ Records with_prefix(std::size_t prefix_bytes, std::size_t count, std::size_t val
 }
 
 struct Built {
-    explicit Built(const Records& records, GroupSize group_size = GroupSize::longest) {
-        BlockBuilder builder(256_KiB, group_size);
+    explicit Built(const Records& records, std::size_t key_bytes_per_entry = 1) {
+        BlockBuilder builder(256_KiB, key_bytes_per_entry);
         for (const OwnedRecord& record : records) builder.add(record.record());
         BlockTrailer trailer;
         body = builder.finish(trailer);
@@ -48,6 +48,37 @@ struct Built {
     std::size_t count = 0;
     std::size_t skip = 0;
 };
+
+// Encodes `records` as one group in which keys share `shared` bytes, and checks every way of reading it.
+void check_group(const Records& records, std::size_t shared, std::size_t slack) {
+    std::string encoded{'\x80', '\0', static_cast<char>(records.size())};
+    for (const OwnedRecord& record : records) {
+        const std::size_t prefix = &record == &records.front() ? 0 : shared;
+        if (prefix >= 0x80) encoded += static_cast<char>(prefix | 0x80);
+        encoded += static_cast<char>(prefix >= 0x80 ? prefix >> 7 : prefix);
+        Record delta = record.record();
+        delta.key.remove_prefix(prefix);
+        const std::size_t size = entry::bytes<1>(delta);
+        encoded.resize(encoded.size() + size);
+        entry::write<1>(encoded.data() + encoded.size() - size, delta, size);
+    }
+    encoded.append(slack, '\xff');
+    const std::vector<char> bytes(encoded.begin(), encoded.end());
+    const GroupReader reader(bytes.data(), bytes.data() + bytes.size());
+    DecodedGroup group;
+    REQUIRE(group.decode(reader));
+    REQUIRE(same(group.move_to_last(), records.back()));
+    for (std::size_t n = records.size() - 1; n > 0; --n) REQUIRE(same(group.previous(), records[n - 1]));
+    REQUIRE(group.is_at_first());
+    Record found;
+    for (const OwnedRecord& record : records) {
+        REQUIRE(GroupReader(reader).find(record.key, record.sequence, found));
+        REQUIRE(same(found, record));
+        if (record.sequence > 0) REQUIRE_FALSE(GroupReader(reader).find(record.key, record.sequence - 1, found));
+        REQUIRE_FALSE(GroupReader(reader).find(Bytes(record.key).substr(0, shared), sequence_max, found));
+    }
+    REQUIRE_FALSE(group.decode({bytes.data(), bytes.data() + bytes.size() - slack - 1}));
+}
 
 } // namespace
 
@@ -104,11 +135,11 @@ TEST_CASE("entries are grouped only where their keys share a long prefix that is
     CHECK(Built(with_prefix(60, 16)).body.size() == 176); // 16 whole entries would take 1,312 bytes
 }
 
-TEST_CASE("a balanced group ends once it is four times as large as a new restart point") {
-    CHECK(Built(with_prefix(30, 48, 1), GroupSize::balanced).count == 3); // 16 tiny entries never reach that size
-    CHECK(Built(with_prefix(30, 48, 40), GroupSize::balanced).count == 12);
-    CHECK(Built(with_prefix(90, 48, 40), GroupSize::balanced).count == 6);
-    CHECK(Built(with_prefix(30, 48, 40), GroupSize::longest).count == 3);
+TEST_CASE("longer keys get longer groups of 4 to 16 entries") {
+    CHECK(Built(with_prefix(30, 48), 16).count == 48 / 4);
+    CHECK(Built(with_prefix(95, 48), 16).count == 48 / 6);
+    CHECK(Built(with_prefix(95, 48), 12).count == 48 / 8);
+    CHECK(Built(with_prefix(500, 48), 16).count == 48 / 16);
 }
 
 TEST_CASE("compare_keys and common_prefix find a difference at any position") {
@@ -124,23 +155,22 @@ TEST_CASE("compare_keys and common_prefix find a difference at any position") {
         }
 }
 
-TEST_CASE("an unpadded entry is read correctly on either side of every limit of the fast path") {
-    for (const std::size_t key : {0U, 7U, 8U, 16U, 17U, 31U, 32U, 1024U, 4095U, 4096U})
-        for (const std::size_t value : {0U, 8U, 16U, 127U, 128U})
-            for (unsigned bits = 0; bits <= 56; ++bits) {
-                const OwnedRecord record{.key = std::string(key, '\xff'),
-                                         .sequence = (0xd6'a5c3'9e71'b84fULL >> (56 - bits)),
-                                         .kind = value == 0 ? Kind::tombstone : Kind::put,
-                                         .stamp = bits % 5 == 4 ? "stamp" : "",
-                                         .value = std::string(value, 'v')};
-                std::vector<char> bytes(entry::bytes<1>(record.record()));
-                entry::write<1>(bytes.data(), record.record(), bytes.size());
-                const char* const end = bytes.data() + bytes.size();
-                Record read;
-                REQUIRE(entry::read_unpadded(bytes.data(), end, read) == end);
-                REQUIRE(same(read, record));
-                REQUIRE(entry::read_unpadded(bytes.data(), end - 1, read) == nullptr);
-            }
+// The fast path also needs 64 bytes after an entry, so each group is read with several amounts of slack. The sanitizers
+// check that nothing is read beyond it.
+TEST_CASE("a group is read correctly on either side of every limit of the fast path") {
+    for (const std::size_t shared : {0U, 63U, 64U, 65U, 127U, 128U, 129U, 500U})
+        for (const std::size_t suffix : {1U, 31U, 32U, 64U, 65U, 523U})
+            for (const std::size_t value : {0U, 127U, 128U})
+                for (unsigned bits = 0; bits <= 56; bits += bits % 7 == 0 ? 1 : 6) {
+                    Records records;
+                    for (const char letter : {'\xfd', '\xfe', '\xff'})
+                        records.push_back({.key = std::string(shared, 'p') + std::string(suffix, letter),
+                                           .sequence = 0xd6'a5c3'9e71'b84fULL >> (56 - bits),
+                                           .kind = value == 0 ? Kind::tombstone : Kind::put,
+                                           .stamp = letter == '\xfe' && bits % 5 == 4 ? "stamp" : "",
+                                           .value = std::string(value, letter)});
+                    for (const std::size_t slack : {0U, 63U, 64U, 200U}) check_group(records, shared, slack);
+                }
 }
 
 TEST_CASE("a group of 255 entries is decoded although kvilt never writes one") {
@@ -158,6 +188,8 @@ TEST_CASE("decoding and searching a corrupt group is safe") {
         const Records records = with_prefix(prefix, 16, 9);
         const Built block(records);
         std::vector<char> bytes(block.view().entry_at(0), block.view().entries_end());
+        bytes.resize(bytes.size() + 64); // lets every entry take the fast path
+        bytes.shrink_to_fit();
         DecodedGroup group;
         for (char& byte : bytes)
             for (int bit = 0; bit < 8; ++bit) {

@@ -50,14 +50,14 @@ void check_walks(const Reader& reader, const Records& records) {
         if (!cursor.valid()) break;
         const Bytes key = cursor.record().key;
         cursor.next();
-        if (Reader::stable_records) REQUIRE(key == records[at].key); // a key survives one step
+        REQUIRE(key == records[at].key); // a key survives one step
     }
     cursor.seek_last();
     for (std::size_t left = records.size(); left > 0; --left) {
         REQUIRE(is_at(cursor, records, left - 1));
         const Bytes key = cursor.record().key;
         cursor.previous();
-        if (Reader::stable_records) REQUIRE(key == records[left - 1].key);
+        REQUIRE(key == records[left - 1].key);
     }
     REQUIRE(is_at(cursor, records, records.size()));
 }
@@ -171,6 +171,42 @@ TEST_CASE_TEMPLATE("prefix-compressed keys and their versions are found from eve
         }
     check_all<C>(records, 1, {.block_bytes = block_bytes});
     check_all<C>(records, 1, {});
+}
+
+// No block fits in the cache, so each is freed as soon as the cursor unpins it.
+TEST_CASE_TEMPLATE("a key survives a step into another block or file", C, COMPOSITIONS) {
+    for (const std::string prefix : {"user/", "https://www.example.com/a/long/path/"}) {
+        Records records;
+        for (int n = 100; n < 400; ++n) records.push_back({.key = prefix + std::to_string(n), .sequence = 1});
+        Fixture fixture;
+        const auto file =
+            fixture.build<typename C::Filter, typename C::Compression>(records, 12, {.block_bytes = block_bytes});
+        const auto reader = open_table<typename C::Reader>(fixture, file, 1);
+        check_walks(*reader, records);
+        for (const bool forwards : {true, false}) {
+            typename C::Reader::Cursor cursor(*reader);
+            forwards ? cursor.seek_last() : cursor.seek_first();
+            const Bytes key = cursor.record().key;
+            forwards ? cursor.next() : cursor.previous();
+            cursor.switch_to(*reader);
+            forwards ? cursor.seek_first() : cursor.seek_last();
+            CHECK(key == (forwards ? records.back() : records.front()).key);
+        }
+    }
+}
+
+// A lookup skips the comparison if the entry's key has the address of the wanted key.
+TEST_CASE("a prefix of a key that a cursor returned is not found") {
+    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
+    Fixture fixture;
+    const auto reader =
+        open_table<Reader>(fixture, fixture.build<filter::Locator, compression::None>({{.key = "key", .sequence = 1}}));
+    Reader::Cursor cursor(*reader);
+    cursor.seek_first();
+    const Bytes key = cursor.record().key;
+    Reader::Found found;
+    CHECK(reader->find(key, hash_key(key), 1, found).value());
+    CHECK_FALSE(reader->find(key.substr(0, 2), hash_key(key), 1, found).value()); // as if the hashes collided
 }
 
 TEST_CASE("only a file with prefix-compressed keys has format version 2") {

@@ -77,7 +77,7 @@ public:
         winner_->next();
         replay();
     }
-    void previous() {
+    [[gnu::always_inline]] void previous() {
         winner_->previous();
         replay();
     }

@@ -72,6 +72,7 @@ public:
 
     // Calls GroupReader::find() for the group at a restart point.
     [[gnu::noinline]] bool find_in_group(std::size_t restart, Bytes key, Sequence at, Record& found) const noexcept {
+        prefetch_lines(data_ + offset(restart), group_lines);
         return group(restart).find(key, at, found);
     }
 

@@ -9,9 +9,6 @@
 
 namespace kvilt::table_file {
 
-// Long groups save more space, and short groups are faster to search.
-enum class GroupSize : bool { balanced, longest };
-
 // Records must be added in ascending key order, and newest first within a key. Not thread-safe.
 //
 // An entry in a group takes longer to read than a whole one, so the builder forms a group only where keys share long
@@ -19,8 +16,12 @@ enum class GroupSize : bool { balanced, longest };
 class BlockBuilder {
 public:
     // `block_bytes` must not exceed 256 KiB, so that the number of restart points and their offsets fit in 16 bits.
-    explicit BlockBuilder(std::size_t block_bytes, GroupSize group_size = GroupSize::longest) noexcept
-        : block_bytes_(block_bytes), group_size_(group_size) {}
+    //
+    // Long groups save more space, and short groups are faster to search. A restart point costs about one key, so a
+    // group gets one entry for every `key_bytes_per_entry` bytes of the average key, within the limits below. Using the
+    // average gives all groups the same length, which lets the CPU predict where they end.
+    explicit BlockBuilder(std::size_t block_bytes, std::size_t key_bytes_per_entry = 1) noexcept
+        : block_bytes_(block_bytes), key_bytes_per_entry_(key_bytes_per_entry) {}
 
     bool empty() const noexcept { return restarts_.empty(); }
     std::size_t count() const noexcept { return restarts_.size(); }
@@ -66,7 +67,7 @@ public:
     Bytes key_last() const noexcept { return group_entries_ > 1 ? Bytes(group_key_) : key_of(restarts_.back()); }
 
     // Whether any block of this builder has had a group.
-    bool used_groups() const noexcept { return used_groups_; }
+    bool used_groups() const noexcept { return grouped_keys_ != 0; }
 
     // Completes the body and fills in `trailer` as if the block were uncompressed. The caller may append to the
     // returned string until it calls clear().
@@ -89,13 +90,14 @@ private:
     // Rows of maps and tables must share this much more. Their collection's prefix alone would otherwise put rows with
     // short keys, such as integers, into groups.
     static constexpr std::size_t row_prefix_bytes = 20;
-    static constexpr std::size_t group_entries_max = 16; // the restart interval
-    // A balanced group ends once it is this many times as large as the cost of a new restart point, which is the shared
-    // prefix plus `restart_bytes` for the header, padding, head and offset. Restart points therefore fall where
-    // keys share little.
-    static constexpr std::size_t group_bytes_per_restart_byte = 4;
-    static constexpr std::size_t restart_bytes = 17;
+    static constexpr std::size_t group_entries_min = 4;
+    static constexpr std::size_t group_entries_max = 16;
 
+    bool is_group_full() const noexcept {
+        if (group_entries_ < group_entries_min) return false;
+        return group_entries_ == group_entries_max ||
+               group_entries_ * key_bytes_per_entry_ * grouped_keys_ >= grouped_key_bytes_;
+    }
     bool try_append_to_group(const Record& record, std::size_t whole_bytes);
 
     // The position of a restart point and of its first key in entries_.
@@ -109,33 +111,30 @@ private:
     }
 
     std::size_t block_bytes_;
-    GroupSize group_size_;
+    std::size_t key_bytes_per_entry_;
     std::string entries_;
     std::vector<Restart> restarts_;
-    std::size_t group_entries_ = 0; // in the last restart point; 0 if it cannot become a group
-    std::size_t group_end_ = 0;     // the end of the last entry without padding, if group_entries_ is not 0
-    std::string group_key_;         // the last key, if group_entries_ exceeds 1
-    bool used_groups_ = false;
+    std::size_t group_entries_ = 0;  // in the last restart point; 0 if it cannot become a group
+    std::size_t group_end_ = 0;      // the end of the last entry without padding, if group_entries_ is not 0
+    std::string group_key_;          // the last key, if group_entries_ exceeds 1
+    std::uint64_t grouped_keys_ = 0; // the keys appended to groups in all blocks so far, and their total size
+    std::uint64_t grouped_key_bytes_ = 0;
 };
 
 // The body grows by less than fits() allows for, because an entry in a group needs no head and no offset.
 [[gnu::noinline]] inline bool BlockBuilder::try_append_to_group(const Record& record, std::size_t whole_bytes) {
-    if (group_entries_ == group_entries_max || record.key.size() > GroupReader::key_bytes_max) return false;
+    if (is_group_full() || record.key.size() > GroupReader::key_bytes_max) return false;
     const std::size_t shared = common_prefix(key_last(), record.key);
     const std::size_t benefit = group_entries_ == 1 ? shared : 2 * shared;
     const std::size_t benefit_min = shared_bytes_min + (is_row_key(record.key) ? row_prefix_bytes : 0);
     if (benefit < benefit_min || benefit * shared_fraction_min < whole_bytes) return false;
     Restart& restart = restarts_.back();
-    if (group_size_ == GroupSize::balanced && group_entries_ > 1 &&
-        group_end_ - restart.at >= group_bytes_per_restart_byte * (shared + restart_bytes))
-        return false;
     if (group_entries_ == 1) {                                            // turn the previous entry into a group
         constexpr std::uint32_t inserted = GroupReader::header_bytes + 1; // and its shared length of 0
         entries_.insert(restart.at, inserted, '\0');
         coding::store(entries_.data() + restart.at, group_marker);
         restart.key_at += inserted;
         group_end_ += inserted;
-        used_groups_ = true;
     }
     const Record delta{record.key.substr(shared), record.sequence, record.cell};
     const std::size_t size = entry::bytes<1>(delta);
@@ -145,6 +144,8 @@ private:
     entry::write<1>(entries_.data() + entry_at, delta, size);
     group_end_ = entry_at + size;
     group_key_.assign(record.key);
+    ++grouped_keys_;
+    grouped_key_bytes_ += record.key.size();
     entries_[restart.at + GroupReader::header_bytes - 1] = static_cast<char>(++group_entries_);
     return true;
 }

@@ -140,12 +140,11 @@ public:
 
 private:
     static constexpr std::size_t default_block_bytes = Compression::kind == compression::Kind::none ? 4_KiB : 16_KiB;
-    // Whoever compresses blocks has chosen space over speed.
-    static constexpr GroupSize group_size =
-        Compression::kind == compression::Kind::none ? GroupSize::balanced : GroupSize::longest;
+    // Compression is a choice of space over speed, so it gets longer groups. See BlockBuilder.
+    static constexpr std::size_t key_bytes_per_entry = Compression::kind == compression::Kind::none ? 16 : 12;
 
     TableBuilder(std::uint64_t identity, std::uint64_t number, std::size_t block_bytes, OutputFile output)
-        : identity_(identity), number_(number), output_(std::move(output)), block_(block_bytes, group_size) {}
+        : identity_(identity), number_(number), output_(std::move(output)), block_(block_bytes, key_bytes_per_entry) {}
 
     // `order` is the result of comparing the record's key with the previous key.
     [[gnu::always_inline]] Result<void> check(const Record& record, int order) const {

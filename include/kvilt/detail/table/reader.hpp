@@ -28,7 +28,7 @@ class TableReader {
 public:
     using Cache = typename Reads::template Cache<Threads>;
     using Pin = typename Blocks::Pin; // keeps a block in memory; empty for Mapped
-    static constexpr bool stable_records = Blocks::stable_records;
+    static constexpr bool stable_values = Blocks::stable_values;
     static constexpr bool checked_once = Blocks::checked_once; // whether a block is verified only on its first read
 
     struct Found {
@@ -246,20 +246,23 @@ private:
     Result<bool> find_located(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
         requires Filter::locates
     {
-        Result<void> read;
+        Result<bool> result = true;
         Record& record = found.record;
         const bool hit = filter_->find(hash, [&](std::uint64_t address) {
             blocks_.prefetch(parts_, address * entry_unit);
             auto entry = blocks_.entry(parts_, address * entry_unit, key, record, found.pin);
-            if (entry) [[likely]]
-                return coding::equal(record.key, key);
-            read = std::move(entry);
+            if (entry) [[likely]] // a search in a group has already compared the keys, and returns `key` itself
+                return record.key.size() == key.size() &&
+                       (record.key.data() == key.data() || coding::equal(record.key, key));
+            result = std::unexpected(std::move(entry).error());
             return true;
         });
-        if (!read) return std::unexpected(std::move(read).error());
-        if (!hit) return false;
-        if (record.sequence <= at) return true;
-        return parts_.footer.single_version ? Result<bool>(false) : find_by_index(key, at, found);
+        if (!result) return result;
+        if (!hit)
+            *result = false;
+        else if (record.sequence > at) [[unlikely]]
+            result = parts_.footer.single_version ? Result<bool>(false) : find_by_index(key, at, found);
+        return result;
     }
 
     // When a file does not fit in memory, its locator competes with the data for the page cache, and lookups often

@@ -13,8 +13,8 @@ namespace kvilt::table_file {
 // block in memory. After an error, valid() is false and status() returns the error until the next seek. The reader must
 // outlive the cursor. Not thread-safe.
 //
-// A prefix-compressed key is rebuilt in the cursor's own memory, where it survives one call of next() or previous().
-// See DecodedGroup.
+// A key survives one call of next() or previous(), except with CacheUse::bypass. For that, the cursor also pins its
+// previous block, and rebuilds prefix-compressed keys in two buffers in turn (see DecodedGroup).
 template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression, reads::ReadsPolicy Reads,
           ThreadsTag Threads>
 class TableReader<Filter, Compression, Reads, Threads>::Cursor {
@@ -22,7 +22,8 @@ public:
     explicit Cursor(const TableReader& reader, reads::CacheUse use = reads::CacheUse::fill) noexcept
         : reader_(&reader), use_(use) {}
 
-    // Continues with another file, and must be followed by a seek. If that is seek_first(), the last key stays valid.
+    // Continues with another file, and must be followed by a seek. seek_first() and seek_last() keep the last key
+    // valid.
     void switch_to(const TableReader& reader) noexcept {
         reader_ = &reader;
         valid_ = false;
@@ -134,12 +135,19 @@ private:
         constexpr std::ptrdiff_t least = 1024;
         return std::max(least, 4 * (block.entries_end() - block.entry_at(0)) / static_cast<int>(block.count()));
     }
-    static constexpr std::size_t group_lines = 6; // the cache lines of a typical group
     static constexpr std::size_t no_position = ~std::size_t{0};
-    [[gnu::always_inline]] void prefetch_ahead(std::ptrdiff_t distance, std::size_t lines = 3) const noexcept {
+    [[gnu::always_inline]] void prefetch_ahead(std::ptrdiff_t distance,
+                                               std::size_t lines = entry_lines) const noexcept {
         const auto there =
             reinterpret_cast<std::uintptr_t>(record_.cell.value.data()) + static_cast<std::uintptr_t>(distance);
         prefetch_lines(there, lines); // may point past the end of the file
+    }
+
+    // Prefetches twice as much if the block's groups are long. A variable number of lines would be mispredicted.
+    [[gnu::always_inline]] void prefetch_group(std::ptrdiff_t distance) const noexcept {
+        constexpr std::ptrdiff_t group_bytes = group_lines * cache_line_bytes;
+        prefetch_ahead(distance, group_lines);
+        if (prefetch_distance_ > 4 * group_bytes) prefetch_ahead(distance + group_bytes, group_lines);
     }
 
     [[gnu::noinline]] void open_next_block(std::size_t number) {
@@ -186,6 +194,7 @@ private:
     [[gnu::always_inline]] Result<BlockView> read_block(std::size_t number) {
         if constexpr (checked_once)
             if (use_ == reads::CacheUse::bypass) return reader_->blocks_.copy(reader_->parts_, number, copy_);
+        if (use_ != reads::CacheUse::bypass) previous_pin_ = std::move(pin_);
         return reader_->blocks_.block(reader_->parts_, number, pin_, use_);
     }
 
@@ -211,14 +220,17 @@ private:
     }
     void open_last_entry(std::size_t number_after) {
         valid_ = false;
-        if (number_after > 0 && open_block(number_after - 1)) position_at_last(block_.count() - 1);
+        if (number_after == 0 || !open_block(number_after - 1)) return;
+        if constexpr (!Reads::mapped) // cached blocks are not contiguous, so previous() has not prefetched this one
+            prefetch_lines(reinterpret_cast<std::uintptr_t>(block_.entries_end()) - 16 * cache_line_bytes, 16);
+        position_at_last(block_.count() - 1);
     }
 
     // These move to the first or the last entry of the restart point `at`. They require that in_group_ is false.
     void position_at_last(std::size_t at) {
         position_at(at);
         if (in_group_) [[unlikely]]
-            record_ = group_.move_to_last();
+            copy_fields(group_.move_to_last(), record_);
     }
     void position_at(std::size_t at) { position_at(at, block_.entry_at(block_.offset(at))); }
     [[gnu::always_inline]] void position_at(std::size_t at, const char* entry) {
@@ -246,17 +258,17 @@ private:
                                              "an entry changed after its block was verified");
     }
     [[gnu::noinline]] void leave_group_forwards() {
-        prefetch_ahead(prefetch_distance_, group_lines);
+        prefetch_group(prefetch_distance_);
         in_group_ = false;
         if (at_ + 1 == block_.count()) return open_next_block(number_ + 1);
         is_group(++at_) ? open_group() : position_at(at_);
     }
     [[gnu::noinline]] void leave_group_backwards() {
-        prefetch_ahead(-prefetch_distance_, group_lines);
+        prefetch_group(-prefetch_distance_);
         in_group_ = false;
         if (at_ == 0) return open_previous_block();
         is_group(--at_) ? open_group() : position_at(at_);
-        if (in_group_) record_ = group_.move_to_last();
+        if (in_group_) copy_fields(group_.move_to_last(), record_);
     }
     bool is_group(std::size_t at) const noexcept { return block_.group(at).has_next(); }
 
@@ -283,6 +295,7 @@ private:
     bool valid_ = false;
     bool in_group_ = false; // whether the current entry is in a group
     Pin pin_{};
+    Pin previous_pin_{};
     std::vector<char> copy_{}; // a copy of the mapped block, for CacheUse::bypass
     BlockView block_{};
     std::ptrdiff_t prefetch_distance_ = 0;

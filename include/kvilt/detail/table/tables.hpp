@@ -78,7 +78,7 @@ public:
     using Version = table::Version<Reader>;
     using Found = typename Reader::Found;
     using Cursor = RunCursor<Reader>;
-    static constexpr bool stable_records = Reader::stable_records;
+    static constexpr bool stable_values = Reader::stable_values;
     using Job = CompactionJob<Directory>;
 
     [[gnu::noinline]] static Result<std::unique_ptr<Tables>> open(const TableContext& context, const Options& options,

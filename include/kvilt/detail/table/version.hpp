@@ -3,6 +3,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/table/encoding/entry.hpp>
 #include <kvilt/table/compaction.hpp>
 #include <kvilt/table/concept.hpp>
 
@@ -31,11 +32,11 @@ struct OpenFile {
 
     bool same_run(const OpenFile& other) const noexcept { return level == other.level && run == other.run; }
 
-    bool ends_below(Bytes key, std::uint64_t head) const noexcept {
-        return last_head != head ? last_head < head : last < key;
+    [[gnu::always_inline]] bool ends_below(Bytes key, std::uint64_t head) const noexcept {
+        return last_head != head ? last_head < head : table_file::compare_keys(last, key) < 0;
     }
-    bool begins_above(Bytes key, std::uint64_t head) const noexcept {
-        return first_head != head ? first_head > head : first > key;
+    [[gnu::always_inline]] bool begins_above(Bytes key, std::uint64_t head) const noexcept {
+        return first_head != head ? first_head > head : table_file::compare_keys(first, key) > 0;
     }
 
     std::shared_ptr<Reader> reader;
@@ -69,7 +70,8 @@ bool move_file(std::uint64_t number, std::vector<OpenFile<Reader>>& from, std::v
 
 // The first file in the run whose last key is >= `key`.
 template <class Reader>
-const OpenFile<Reader>* find_file(std::span<const OpenFile<Reader>> run, Bytes key, std::uint64_t head) noexcept {
+[[gnu::always_inline]] inline const OpenFile<Reader>* find_file(std::span<const OpenFile<Reader>> run, Bytes key,
+                                                                std::uint64_t head) noexcept {
     const OpenFile<Reader>* at = run.data();
     if (run.size() <= 1) return at + (run.size() == 1 && at->ends_below(key, head) ? 1 : 0);
     return std::partition_point(at, at + run.size(), [&](const auto& file) { return file.ends_below(key, head); });
@@ -119,7 +121,11 @@ public:
     // Prefetches the filters of up to eight runs, so that their cache misses overlap.
     template <class Found>
     Result<bool> find(Bytes key, Sequence at, Found& found) const {
-        return find_from(0, {key, at}, found);
+        const LookupKey wanted(key, at);
+        if (runs_.size() != 1) return find_from(0, wanted, found);
+        const Reader* const reader = candidate(0, wanted);
+        if (reader == nullptr) return false;
+        return find_in(*reader, wanted, found);
     }
 
     // Like find() for the newest version, but searches only the runs that are older than `run`.
@@ -187,12 +193,20 @@ public:
     };
 
 private:
-    const Reader* candidate(std::size_t run, const LookupKey& wanted) const noexcept {
+    [[gnu::always_inline]] const Reader* candidate(std::size_t run, const LookupKey& wanted) const noexcept {
         const auto files = files_of(run);
         const OpenFile<Reader>* file = find_file(files, wanted.key, wanted.head);
         if (file == files.data() + files.size()) return nullptr;
         return file->begins_above(wanted.key, wanted.head) || file->sequence_lowest > wanted.at ? nullptr
                                                                                                 : file->reader.get();
+    }
+
+    template <class Found>
+    [[gnu::always_inline]] static Result<bool> find_in(const Reader& reader, const LookupKey& wanted, Found& found) {
+        auto hit = reader.find(wanted.key, wanted.hash, wanted.at, found);
+        if constexpr (requires { found.count_search(reader, wanted.hash, true); })
+            found.count_search(reader, wanted.hash, hit && *hit); // see detail/engine/monitor/monitor.hpp
+        return hit;
     }
 
     template <class Found>
@@ -208,11 +222,7 @@ private:
                 readers[count++] = reader;
             }
             for (std::size_t next = 0; next < count; ++next) {
-                auto hit = readers[next]->find(wanted.key, wanted.hash, wanted.at, found);
-                if constexpr (requires { found.count_search(*readers[next], wanted.hash, true); })
-                    found.count_search(*readers[next], wanted.hash,
-                                       hit && *hit); // see detail/engine/monitor/monitor.hpp
-                if (!hit || *hit) return hit;
+                if (auto hit = find_in(*readers[next], wanted, found); !hit || *hit) return hit;
             }
         }
         return false;

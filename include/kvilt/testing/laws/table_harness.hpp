@@ -238,21 +238,26 @@ private:
         return {};
     }
 
-    // Checks that every run is sorted, and that a cursor sees the same records in both directions.
+    // Checks that every run is sorted, that a cursor sees the same records in both directions, and that each key
+    // survives one step.
     std::string compare_runs(const Tables& tables) {
         const Version& version = *tables.current();
         for (std::size_t run = 0; run < version.runs(); ++run) {
             Cursor cursor(tables, version, run);
             std::vector<std::pair<std::string, Sequence>> seen;
-            for (cursor.seek_first(); cursor.valid(); cursor.next()) {
-                seen.emplace_back(cursor.record().key, sequence_max - cursor.record().sequence);
+            for (cursor.seek_first(); cursor.valid();) {
+                const Bytes key = cursor.record().key;
+                seen.emplace_back(key, sequence_max - cursor.record().sequence);
                 if (seen.size() > 1 && seen[seen.size() - 2] >= seen.back()) return "a run is not sorted";
+                cursor.next();
+                if (key != seen.back().first) return "a key does not survive next()";
             }
             if (!cursor.status()) return cursor.status().error().message();
-            for (cursor.seek_last(); cursor.valid(); cursor.previous()) {
-                if (seen.empty() || seen.back().first != cursor.record().key)
-                    return "a reverse scan of a run returns different keys";
-                seen.pop_back();
+            for (cursor.seek_last(); cursor.valid(); seen.pop_back()) {
+                const Bytes key = cursor.record().key;
+                if (seen.empty() || key != seen.back().first) return "a reverse scan of a run returns different keys";
+                cursor.previous();
+                if (key != seen.back().first) return "a key does not survive previous()";
             }
             if (!seen.empty()) return "a reverse scan of a run ends early";
         }

@@ -72,7 +72,7 @@ public:
         return true;
     }
 
-    Bytes key() const noexcept { return reverse_ ? Bytes(key_) : record_->key; }
+    Bytes key() const noexcept { return reverse_ ? key_ : record_->key; }
     Bytes value() const noexcept { return reverse_ ? Bytes(value_) : record_->cell.value; }
     Cell cell() const noexcept { return {Kind::put, reverse_ ? Bytes(stamp_) : record_->cell.stamp, value()}; }
     Result<void> status() const { return merge_.status(); }
@@ -113,15 +113,14 @@ private:
 
     static unsigned first_byte(Bytes key) noexcept { return static_cast<unsigned char>(key.front()); }
 
-    static constexpr bool stable_records() {
+    static constexpr bool stable_values() {
         if constexpr (P::tables)
-            return TablesOf<P>::type::stable_records;
+            return TablesOf<P>::type::stable_values;
         else
             return true;
     }
-    // Holds bytes that must survive the next step of the merge. They are copied unless records are stable. Even then,
-    // a key survives only one step, because it may be prefix-compressed.
-    using Held = std::conditional_t<stable_records(), Bytes, std::string>;
+    // Holds a value or stamp while the merge moves on. Keys need no copy, because they are held for only one step.
+    using Held = std::conditional_t<stable_values(), Bytes, std::string>;
 
     // Compares the last eight bytes first, because adjacent keys usually share a prefix.
     [[gnu::always_inline]] static bool keys_equal(Bytes a, Bytes b) noexcept {
@@ -315,12 +314,19 @@ private:
         return false;
     }
 
+    [[gnu::always_inline]] bool hides_row(Bytes key) const noexcept {
+        return rows_ != KeySpace::all && is_row_key(key);
+    }
+
     // If `key` is a collection row and this scan hides those rows, seeks past all of them and returns true.
-    bool skip_rows(Bytes key) {
-        if (rows_ == KeySpace::all || !is_row_key(key)) return false;
+    [[gnu::always_inline]] bool skip_rows(Bytes key) {
+        if (!hides_row(key)) return false;
+        seek_past_rows();
+        return true;
+    }
+    [[gnu::noinline]] void seek_past_rows() {
         reverse_ ? merge_.seek_before(row_marker) : merge_.seek(rows_end);
         skipped_ = explored_ = false; // the current run of erased keys ends here
-        return true;
     }
 
     [[gnu::noinline]] bool skip_erased_keys() {
@@ -351,10 +357,9 @@ private:
 
     // Moves past all versions of the current key, and returns the result of fetch().
     [[gnu::always_inline]] bool skip_key() {
-        Bytes key = record_->key;
-        if constexpr (!stable_records()) key = key_ = key; // advancing may free the key's bytes
+        Bytes key;
         do {
-            if constexpr (stable_records()) key = record_->key;
+            key = record_->key; // survives one step
             merge_.next();
             if (!fetch()) return false;
         } while (P::tables && keys_equal(record_->key, key));
@@ -364,23 +369,50 @@ private:
     // A reverse scan meets the versions of a key oldest first, and must return the last one at or below the snapshot.
     // We only know that a version was the last after the merge has moved past it, so its key and value are saved.
     bool next_backwards() {
-        for (std::size_t erased = 0; merge_.valid(); count_erased(erased)) {
-            key_ = merge_.record().key;
-            if (Bytes(key_) < range_.from) return false;
-            if (skip_rows(key_)) continue;
-            bool live = false;
-            do {
+        if (!merge_.valid()) return false;
+        const Record& record = merge_.record();
+        if (!is_plain(record)) [[unlikely]]
+            return search_backwards(false);
+        key_ = record.key;
+        save(record);
+        merge_.previous();
+        if (merge_.valid() && !keys_equal(merge_.record().key, key_)) [[likely]]
+            return true;
+        return search_backwards(true);
+    }
+
+    // Whether a reverse scan returns the record unless its key has a newer version. May be false although it does.
+    [[gnu::always_inline]] bool is_plain(const Record& record) const noexcept {
+        return record.sequence <= at_ && shows(record.cell) && erased_ == nullptr &&
+               (range_.from.empty() || record.key >= range_.from) && !hides_row(record.key);
+    }
+
+    bool is_at_saved_key() const { return merge_.valid() && keys_equal(merge_.record().key, key_); }
+
+    [[gnu::always_inline]] void save(const Record& record) {
+        value_ = record.cell.value;
+        reverse_source_ = record.cell.stamp.data();
+        if constexpr (P::Conflict::stamp_bytes != 0 || P::expires) stamp_ = record.cell.stamp;
+    }
+
+    // The general case of next_backwards(). `is_saved` tells whether a live version of key_ has just been saved.
+    [[gnu::noinline]] bool search_backwards(bool is_saved) {
+        for (std::size_t erased = 0; is_saved || merge_.valid(); count_erased(erased)) {
+            bool live = std::exchange(is_saved, false);
+            if (!live) {
+                key_ = merge_.record().key;
+                if (key_ < range_.from) return false;
+                if (skip_rows(key_)) continue;
+            }
+            for (bool has_version = !live || is_at_saved_key(); has_version; has_version = is_at_saved_key()) {
                 const Record& record = merge_.record();
                 if (record.sequence <= at_) {
-                    live = shows(record.cell);
-                    live = live && !is_erased(record);
-                    if (live) value_ = record.cell.value;
-                    reverse_source_ = record.cell.stamp.data();
-                    if (live && (P::Conflict::stamp_bytes != 0 || P::expires)) stamp_ = record.cell.stamp;
+                    live = shows(record.cell) && !is_erased(record);
+                    if (live) save(record);
                 }
-                if constexpr (P::tables && stable_records()) key_ = record.key;
+                key_ = record.key; // survives one step
                 merge_.previous();
-            } while (merge_.valid() && keys_equal(merge_.record().key, key_));
+            }
             if (!merge_.status()) return false;
             if (live) return true;
         }
@@ -446,7 +478,7 @@ private:
     detail::Merge<Source> merge_{{}};
     const Record* record_ = nullptr; // points into merge_; valid until its next step
     Record hidden_{};                // a stand-in for a record that a range tombstone hides
-    Held key_{};
+    Bytes key_{};
     Held value_{};
     Held stamp_{};
     const char* reverse_source_ = nullptr; // the address of value_'s stamp; never dereferenced

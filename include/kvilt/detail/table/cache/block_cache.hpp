@@ -114,12 +114,18 @@ public:
             while (shard.oldest != nullptr) shard.remove(shard.oldest);
     }
 
-    // Returns an empty pin if the block is not in the cache.
-    Pin find(const Key& key) {
+    // The cache lines of a block that the caller is about to read.
+    struct Lines {
+        std::size_t offset = 0; // in bytes
+        std::size_t count = 0;
+    };
+
+    // Returns an empty pin if the block is not in the cache. The cache misses for `wanted` overlap with the search.
+    Pin find(const Key& key, Lines wanted = Lines()) {
         const std::uint64_t hash = hash_of(key);
         Shard& shard = shard_of(hash);
         const std::lock_guard lock(shard.mutex);
-        Block* const block = shard.find(key, hash);
+        Block* const block = shard.find(key, hash, wanted);
         if (block == nullptr) {
             ++shard.misses;
             return {};
@@ -149,7 +155,7 @@ public:
         const std::lock_guard lock(shard.mutex);
         const std::size_t capacity = shard_capacity();
         if (block->charge() > capacity) return pin;
-        if (Block* const present = shard.find(key, block->hash)) {
+        if (Block* const present = shard.find(key, block->hash, Lines())) {
             present->references.fetch_add(1, std::memory_order_relaxed);
             return Pin(present);
         }
@@ -218,11 +224,13 @@ private:
     }
 
     struct Shard {
-        Block* find(const Key& key, std::uint64_t hash) const noexcept {
+        Block* find(const Key& key, std::uint64_t hash, Lines wanted) const noexcept {
             if (buckets.empty()) return nullptr;
-            Block* block = buckets[hash & (buckets.size() - 1)];
-            while (block != nullptr && block->key != key) block = block->chained;
-            return block;
+            for (Block* block = buckets[hash & (buckets.size() - 1)]; block != nullptr; block = block->chained) {
+                prefetch_lines(reinterpret_cast<std::uintptr_t>(block->data()) + wanted.offset, wanted.count);
+                if (block->key == key) return block;
+            }
+            return nullptr;
         }
 
         void add(Block* block) {

@@ -179,35 +179,6 @@ template <std::size_t alignment>
     return at + bytes;
 }
 
-// Like read(), for an entry in a group, which has no padding. Its key length takes one or two bytes at random, so the
-// fast path handles both without a branch. It takes values of less than 128 bytes and sequence numbers below 2^35.
-[[gnu::always_inline]] inline const char* read_unpadded(const char* at, const char* limit, Record& record) noexcept {
-    if (limit - at >= 8) [[likely]] {
-        const std::uint64_t word = coding::load<std::uint64_t>(at);
-        const std::uint64_t wide = word >> 7 & 1;    // whether the key length has a second byte
-        const std::uint64_t rest = word >> 8 * wide; // begins with the key length's last byte
-        const std::uint64_t ends = ~rest & 0x0080'8080'8080'0000;
-        if (((word & 2) | (rest & 0x8080)) == 0 && ends != 0) [[likely]] {
-            const std::size_t key = (word >> 2 & 0x1f) | (word >> 3 & 0xfe0 & (0 - wide));
-            const std::size_t value = rest >> 8 & 0x7f;
-            const std::size_t header = wide + 1 + static_cast<unsigned>(std::countr_zero(ends)) / 8;
-            if (header + key + value > static_cast<std::size_t>(limit - at)) [[unlikely]]
-                return nullptr;
-            const std::uint64_t of_7 = (rest & (ends ^ (ends - 1))) >> 16;
-            const std::uint64_t of_14 = (of_7 & 0x7f'007f'007f) | (of_7 >> 1 & 0x3f80'3f80);
-            const char* const data = at + header;
-            record.key = {data, key};
-            record.sequence = (of_14 & 0x3fff) | (of_14 >> 2 & 0x0fff'c000) | of_14 >> 32 << 28;
-            record.cell = {static_cast<Kind>(word & 1), {data + key, 0}, {data + key, value}};
-            return data + key + value;
-        }
-    }
-    Record copy; // so that `record` can stay in registers
-    const char* const end = read_any<1>(at, limit, copy);
-    record = copy;
-    return end;
-}
-
 // Whether a decoded entry's padding is all zeros. `end` is the pointer that read() returned.
 inline bool padding_is_zero(const Record& record, const char* end) noexcept {
     const auto padding = static_cast<std::size_t>(end - record.cell.value.data()) - record.cell.value.size();

@@ -17,6 +17,25 @@
 
 namespace kvilt::table_file {
 
+// The number of cache lines to prefetch for a typical entry and for a typical group.
+inline constexpr std::size_t entry_lines = 3;
+inline constexpr std::size_t group_lines = 6;
+
+// Copies a record whose fields were written just before. GCC would otherwise use loads that are wider than those
+// stores, and the resulting stalls tripled the time to decode a group. The asm statement generates no code.
+[[gnu::always_inline]] inline void copy_fields(const Record& from, Record& to) noexcept {
+    const auto copy = [](const Bytes& bytes) __attribute__((always_inline)) {
+        const char* data = bytes.data();
+        asm("" : "+r"(data));
+        return Bytes(data, bytes.size());
+    };
+    to.key = copy(from.key);
+    to.sequence = from.sequence;
+    to.cell.kind = from.cell.kind;
+    to.cell.stamp = copy(from.cell.stamp);
+    to.cell.value = copy(from.cell.value);
+}
+
 // Decodes the entries of one group in order. Never reads at or past `limit`, so it is safe on corrupt input.
 class GroupReader {
 public:
@@ -30,7 +49,9 @@ public:
     GroupReader() = default; // an empty group
     // Requires starts_at(at, limit).
     GroupReader(const char* at, const char* limit) noexcept
-        : at_(at + header_bytes), limit_(limit), left_(static_cast<std::uint8_t>(at[2])) {}
+        : at_(at + header_bytes), limit_(limit),
+          short_limit_(limit - at > std::ptrdiff_t{chunk_bytes} ? limit - chunk_bytes : at),
+          left_(static_cast<std::uint8_t>(at[2])) {}
 
     bool has_next() const noexcept { return left_ != 0; }
     const char* position() const noexcept { return at_; } // the end of the last entry read
@@ -38,14 +59,12 @@ public:
     // Decodes the next entry without rebuilding its key: `record.key` is the part after the first `shared` bytes.
     // Returns false if there is no next entry or it is malformed.
     [[gnu::always_inline]] bool next_delta(Record& record, std::size_t& shared) noexcept {
-        std::uint64_t prefix = 0;
-        if (!has_next() || !entry::take_varint(at_, limit_, prefix) || prefix > key_bytes_) return false;
-        const char* const end = entry::read_unpadded(at_, limit_, record);
-        if (end == nullptr || prefix + record.key.size() > key_bytes_max) return false;
-        shared = static_cast<std::size_t>(prefix);
-        key_bytes_ = shared + record.key.size();
-        at_ = end;
-        --left_;
+        if (!has_next()) return false;
+        ShortDelta delta;
+        if (!next_short(delta)) [[unlikely]]
+            return next_any(record, shared);
+        shared = delta.shared;
+        delta.decode(record);
         return true;
     }
 
@@ -61,41 +80,125 @@ public:
     // Finds the newest version of `key` at or below `at`, and sets `found.key` to `key` itself. If the group has no
     // such version, returns false, and has_next() then tells whether it is malformed.
     [[gnu::always_inline]] bool find(Bytes key, Sequence at, Record& found) noexcept {
-        prefetch_lines(at_, 6); // a typical group; each entry's position depends on the previous entry
-        std::array<char, key_bytes_max + suffix_chunk> buffer;
-        Record record;
-        std::size_t shared = 0;
-        if (!next_delta(record, shared)) return false;
-        copy<prefix_chunk>(buffer.data(), record.key);
-        while (key_bytes_ != key.size() || Bytes(buffer.data(), key_bytes_) != key || record.sequence > at) {
-            if (!next_delta(record, shared)) return false;
-            copy<suffix_chunk>(buffer.data() + shared, record.key);
+        std::array<char, key_bytes_max + chunk_bytes> buffer;
+        ShortDelta delta;
+        bool is_short = has_next() && next_short(delta);
+        if (is_short) copy_first_key(buffer.data(), delta);
+        while (is_short) {
+            if (key_bytes_ == key.size() && (key.empty() || std::memcmp(buffer.data(), key.data(), key.size()) == 0)) {
+                delta.decode(found);
+                found.key = key;
+                if (found.sequence <= at) return true;
+            }
+            is_short = has_next() && next_short(delta);
+            if (is_short) copy_chunks(buffer.data() + delta.shared, delta.key, delta.key_bytes);
         }
-        found = {key, record.sequence, record.cell};
-        return true;
+        GroupReader rest = *this; // a copy, so that this object can stay in registers
+        while (rest.next(found, buffer.data())) {
+            if (found.key != key || found.sequence > at) continue;
+            found.key = key;
+            return true;
+        }
+        left_ = rest.left_;
+        return false;
     }
 
 private:
     friend class DecodedGroup;
 
-    // Parts of keys are copied in chunks of a fixed size where possible. Their own sizes vary at random, so a call of
-    // memcpy would mispredict a branch.
-    static constexpr std::size_t prefix_chunk = 128;
-    static constexpr std::size_t suffix_chunk = 64;
+    // Parts of keys are copied in chunks of a fixed size. Their own sizes vary at random, so a call of memcpy would
+    // mispredict a branch.
+    static constexpr std::size_t chunk_bytes = 64;
 
-    // Copies `bytes`, which lie in the group. May overwrite `chunk` bytes at `to`.
-    template <std::size_t chunk>
-    [[gnu::always_inline]] void copy(char* to, Bytes bytes) const noexcept {
-        if (bytes.size() <= chunk && limit_ - bytes.data() >= std::ptrdiff_t{chunk}) [[likely]]
-            std::memcpy(to, bytes.data(), chunk);
+    // May read and write up to chunk_bytes more than `bytes`.
+    [[gnu::always_inline]] static void copy_chunks(char* to, const char* from, std::size_t bytes) noexcept {
+        std::memcpy(to, from, chunk_bytes);
+        if (bytes <= chunk_bytes) [[likely]]
+            return;
+        for (std::size_t at = chunk_bytes; at < bytes; at += chunk_bytes) {
+            std::memcpy(to + at, from + at, chunk_bytes);
+            asm(""); // keeps the compiler from turning the loop into a call
+        }
+    }
+
+    // An entry of the usual kind, which has no stamp, a value of less than 128 bytes and a sequence number below 2^35.
+    struct ShortDelta {
+        std::size_t shared;
+        const char* key;
+        std::size_t key_bytes;
+        std::size_t value_bytes;
+        std::uint64_t varint; // begins with the sequence number
+        std::uint64_t ends;   // has the high bit of each byte that could end it
+        Kind kind;
+
+        [[gnu::always_inline]] void decode(Record& record) const noexcept {
+            const std::uint64_t of_7 = varint & (ends ^ (ends - 1));
+            const std::uint64_t of_14 = (of_7 & 0x007f'007f) | (of_7 >> 1 & 0x3f80'3f80);
+            record.sequence = (of_14 & 0x3fff) | (of_14 >> 2 & 0x0fff'c000) | of_7 >> 32 << 28;
+            record.key = {key, key_bytes};
+            record.cell = {kind, {key + key_bytes, 0}, {key + key_bytes, value_bytes}};
+        }
+    };
+
+    // Reads the next entry if it is of the usual kind, is valid and is followed by at least chunk_bytes. Otherwise
+    // changes nothing. Requires has_next().
+    //
+    // The key length takes one or two bytes at random, so both cases are decoded without a branch. If it or `shared`
+    // has a third byte, the result exceeds key_bytes_max.
+    [[gnu::always_inline]] bool next_short(ShortDelta& delta) noexcept {
+        if (at_ >= short_limit_) [[unlikely]]
+            return false;
+        const auto* at = reinterpret_cast<const std::uint8_t*>(at_);
+        std::size_t shared = *at++;
+        if (shared >= 0x80) [[unlikely]]
+            shared = (shared & 0x7f) | std::size_t{*at++} << 7;
+        const std::size_t first = at[0];
+        const std::size_t wide = first >> 7;
+        at += wide; // now at the key length's last byte
+        const std::size_t key = (first >> 2 & 0x1f) | (std::size_t{at[0]} * wide) << 5;
+        const std::size_t value = at[1];
+        const auto varint = coding::load<std::uint64_t>(reinterpret_cast<const char*>(at + 2));
+        const std::uint64_t ends = ~varint & 0x80'8080'8080;
+        if ((first & 2) != 0 || (value & 0x80) != 0 || ends == 0 || shared > key_bytes_ || shared + key > key_bytes_max)
+            [[unlikely]]
+            return false;
+        const char* const data =
+            reinterpret_cast<const char*>(at) + 3 + static_cast<unsigned>(std::countr_zero(ends)) / 8;
+        if (short_limit_ - data < static_cast<std::ptrdiff_t>(key + value)) [[unlikely]]
+            return false;
+        delta = {shared, data, key, value, varint, ends, static_cast<Kind>(first & 1)};
+        key_bytes_ = shared + key;
+        at_ = data + key + value;
+        --left_;
+        return true;
+    }
+
+    // A whole key often needs a second chunk, so copying two is faster than mispredicting which.
+    [[gnu::always_inline]] void copy_first_key(char* to, const ShortDelta& first) const noexcept {
+        if (first.key_bytes <= 2 * chunk_bytes && limit_ - first.key >= std::ptrdiff_t{2 * chunk_bytes}) [[likely]]
+            std::memcpy(to, first.key, 2 * chunk_bytes);
         else
-            std::memcpy(to, bytes.data(), bytes.size());
+            copy_chunks(to, first.key, first.key_bytes);
+    }
+
+    // The slow path of next_delta(), which handles any entry.
+    [[gnu::noinline]] bool next_any(Record& record, std::size_t& shared) noexcept {
+        std::uint64_t prefix = 0;
+        if (!entry::take_varint(at_, limit_, prefix) || prefix > key_bytes_) return false;
+        const char* const end = entry::read_any<1>(at_, limit_, record);
+        if (end == nullptr || prefix + record.key.size() > key_bytes_max) return false;
+        shared = static_cast<std::size_t>(prefix);
+        key_bytes_ = shared + record.key.size();
+        at_ = end;
+        --left_;
+        return true;
     }
 
     const char* at_ = nullptr;
     const char* limit_ = nullptr;
-    std::size_t left_ = 0;      // the number of entries not yet read
-    std::size_t key_bytes_ = 0; // the length of the last key read
+    const char* short_limit_ = nullptr; // a ShortDelta starts before this address and does not extend beyond it
+    std::size_t left_ = 0;              // the number of entries not yet read
+    std::size_t key_bytes_ = 0;         // the length of the last key read
 };
 
 // The entries of one group with their keys rebuilt, and a position among them. A group is decoded once, in a tight
@@ -110,27 +213,25 @@ public:
         swap_buffers();
         if (group.left_ > capacity_) [[unlikely]]
             grow(group.left_);
-        Record record;
-        std::size_t shared = 0;
-        if (!group.next_delta(record, shared)) return false;
         Slot* slot = slots_.get();
+        current_ = slot;
+        GroupReader::ShortDelta delta;
+        Record record;
+        if (!group.has_next() || !group.next_short(delta)) [[unlikely]]
+            return decode_rest(group, slot, nullptr);
+        delta.decode(record);
         slot->set(record);
         while (group.has_next()) {
             const char* const before = record.key.data(); // in a slot, or earlier in the block than the next entry
-            if (!group.next_delta(record, shared)) return false;
+            if (!group.next_short(delta)) [[unlikely]]
+                return decode_rest(group, slot + 1, before);
             ++slot;
-            constexpr std::size_t chunk = GroupReader::prefix_chunk;
-            if (shared <= chunk && record.key.size() <= GroupReader::suffix_chunk &&
-                group.limit_ - record.key.data() >= std::ptrdiff_t{chunk}) [[likely]] {
-                std::memcpy(slot->key, before, chunk);
-                std::memcpy(slot->key + shared, record.key.data(), GroupReader::suffix_chunk);
-            } else {
-                join(slot->key, {before, shared}, record.key);
-            }
+            GroupReader::copy_chunks(slot->key, before, delta.shared);
+            GroupReader::copy_chunks(slot->key + delta.shared, delta.key, delta.key_bytes);
+            delta.decode(record);
             record.key = {slot->key, group.key_bytes_};
             slot->set(record);
         }
-        current_ = slots_.get();
         last_ = slot;
         return true;
     }
@@ -153,26 +254,30 @@ private:
     struct Slot {
         Slot() noexcept {} // initializes nothing, because most of the memory is never used
 
-        // Stores each field separately. GCC would copy a whole Record through the stack, in loads that are wider than
-        // the stores before them. The resulting stalls tripled the time of decode().
-        [[gnu::always_inline]] void set(const Record& from) noexcept {
-            Record& to = *new (&record) Record;
-            to.key = {from.key.data(), from.key.size()};
-            to.sequence = from.sequence;
-            to.cell.kind = from.cell.kind;
-            to.cell.stamp = {from.cell.stamp.data(), from.cell.stamp.size()};
-            to.cell.value = {from.cell.value.data(), from.cell.value.size()};
-        }
+        [[gnu::always_inline]] void set(const Record& from) noexcept { copy_fields(from, *new (&record) Record); }
 
         union {
             Record record;
         };
-        char key[GroupReader::key_bytes_max];
+        char key[GroupReader::key_bytes_max + GroupReader::chunk_bytes];
     };
 
-    [[gnu::noinline]] static void join(char* to, Bytes prefix, Bytes suffix) noexcept {
-        std::memcpy(to, prefix.data(), prefix.size());
-        std::memcpy(to + prefix.size(), suffix.data(), suffix.size());
+    // The slow path of decode(). `before` is the previous key, if there is one.
+    [[gnu::noinline]] bool decode_rest(GroupReader group, Slot* slot, const char* before) noexcept {
+        do {
+            Record record;
+            std::size_t shared = 0;
+            if (!group.next_delta(record, shared)) return false;
+            if (before != nullptr) {
+                std::memcpy(slot->key, before, shared);
+                std::memcpy(slot->key + shared, record.key.data(), record.key.size());
+                record.key = {slot->key, group.key_bytes_};
+            }
+            slot->set(record);
+            before = record.key.data();
+            last_ = slot++;
+        } while (group.has_next());
+        return true;
     }
     [[gnu::noinline]] void grow(std::size_t count) {
         const std::size_t capacity = round_up(count, 16); // kvilt writes at most 16 entries, but the format allows 255
