@@ -123,7 +123,8 @@ public:
     // Calls restart_point::read() at an address supplied by the filter.
     Result<void> entry(const FileParts& parts, std::uint64_t address, Bytes key, Record& record, Pin&) const {
         if (address >= parts.footer.data_bytes) return parts.corruption(address, "its filter points beyond the data");
-        if (!checked_pages_.test(address / page_bytes) || pages_.is_cold()) KVILT_TRY(load_entry(parts, address));
+        const std::uint64_t page = address / page_bytes;
+        if (!checked_pages_.test(page) || watches(page)) KVILT_TRY(load_entry(parts, address));
         if (!restart_point::read(data_ + address, data_ + parts.footer.data_bytes, key, record))
             return parts.corruption(address, "its filter points to an invalid entry");
         if (record.cell.value.size() >= large_bytes) [[unlikely]]

@@ -118,11 +118,12 @@ KVILT_DECL Result<void> MappedBlocks::load(const FileParts& parts, std::size_t b
 
 KVILT_DECL Result<void> MappedBlocks::load_entry(const FileParts& parts, std::uint64_t address) const {
     const std::size_t block = parts.index.block_at(address);
-    if (pages_.is_cold() || !checked_blocks_.test(block)) {
+    if (watches(address / page_bytes) || !checked_blocks_.test(block)) {
         const auto [first, end] = extent(parts, block, address);
         pages_.fetch(first, end);
     }
     if (!checked_blocks_.test(block)) KVILT_TRY(check(parts, block));
+    if (checked_pages_.test(address / page_bytes)) return {};
     const std::uint64_t begin = address & ~std::uint64_t{page_bytes - 1};
     const auto unchecked = [&](std::size_t other) { return !checked_blocks_.test(other); };
     for (std::size_t before = block; before > 0 && parts.index.handle(before).offset > begin; --before)

@@ -172,7 +172,7 @@ TEST_CASE_TEMPLATE(
         ends([&] { cursor.seek_first(); });
         ends([&] { cursor.seek_last(); });
         flip();
-        if constexpr (C::Reader::stable_records) continue; // mappings of the fixture are copies
+        if constexpr (C::Reader::stable_values) continue; // mappings of the fixture are copies
         CHECK(find(records[3]).value());
         cursor.seek_first();
         REQUIRE(cursor.valid());

@@ -411,6 +411,29 @@ TEST_CASE_TEMPLATE("a file in memory makes no requests and a file on disk reques
     CHECK(look_up_all() == 0);
 }
 
+TEST_CASE("single lookups notice that a verified file has left memory") {
+    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
+    using namespace std::chrono_literals;
+    Fixture fixture;
+    Records records;
+    for (int n = 1000; n < 2000; ++n)
+        records.push_back({.key = std::to_string(n), .sequence = 1, .value = std::string(100, 'v')});
+    const auto reader = open_table<Reader>(fixture, fixture.build<filter::Locator, compression::None>(records));
+    reader->load().value();
+    const auto requests_of_lookups = [&] {
+        const std::size_t before = fixture.files.advised.will_need;
+        for (const OwnedRecord& record : records) {
+            Reader::Found found;
+            REQUIRE(reader->find(record.key, hash_key(record.key), 1, found).value());
+        }
+        return fixture.files.advised.will_need - before;
+    };
+    CHECK(requests_of_lookups() + requests_of_lookups() == 0);
+    fixture.clock.step = 100us;
+    fixture.files.advised.in_memory = false;
+    CHECK(requests_of_lookups() != 0);
+}
+
 TEST_CASE("a file on disk skips its locator only while nearly all lookups find their key") {
     using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
     using namespace std::chrono_literals;
