@@ -14,8 +14,6 @@ namespace {
 
 using namespace bench;
 
-constexpr std::string_view baseline_suffix = "@baseline";
-
 // The workloads that run in one process, in order, for the engines that support them.
 struct Sequence {
     std::vector<const Workload*> asked{};
@@ -147,17 +145,20 @@ Results run_all(const std::vector<const Candidate*>& engines, const Options& opt
             for (const std::string& name : sequence.for_engine(engine->description))
                 for (const std::string& row : {name, name + writer_suffix})
                     if (sequence.shows({.workload = row})) results.of(engine->description, row);
-    const auto rounds_of = [&](const Candidate* engine) {
-        return std::ranges::find(options.once, engine->description.name) == options.once.end() ? options.rounds : 1;
+    const auto rounds_of = [&](const Candidate* engine) -> std::size_t {
+        if (std::ranges::find(options.once, engine->description.name) != options.once.end()) return 1;
+        return std::max(options.rounds, engine->description.ours ? options.kvilt_rounds : 0);
     };
     std::size_t turns = 0;
     for (const Candidate* engine : engines) turns += rounds_of(engine);
     Progress progress(all.size() * turns);
-    for (std::size_t round = 0; round < options.rounds; ++round)
+    for (std::size_t round = 0; round < std::max(options.rounds, options.kvilt_rounds); ++round)
         for (const Sequence& sequence : all)
             for (std::size_t turn = 0; turn < engines.size(); ++turn) {
-                const Candidate& engine =
-                    *engines[(round + turn) % engines.size()]; // each round begins with another engine
+                // A run is affected by the memory and files that the previous run has freed. Every second round
+                // therefore runs backwards, and every pair of rounds begins with another engine.
+                const std::size_t place = round % 2 == 0 ? turn : engines.size() - 1 - turn;
+                const Candidate& engine = *engines[(round / 2 + place) % engines.size()];
                 if (round >= rounds_of(&engine)) continue;
                 progress.run_begins(round, engine.description.name);
                 run(engine, sequence, each, results, progress);

@@ -26,6 +26,8 @@ figures are medians over the rounds.
   --rounds N              (3)
   --baseline PROGRAM      a build of this program with another version of kvilt; "kvilt-lsm@baseline" in --engines
                           then runs that version, and likewise for the other compositions
+  --kvilt-rounds N        more rounds for kvilt's compositions and their baselines, which narrows the confidence
+                          interval of their ratio (as many as --rounds)
   --once A,B              run these engines only one round, because they would take most of the time
   --directory DIRECTORY   where stores are created and removed (the directory for temporary files)
   --compressed            use half-compressible values; engines compress with lz4, or with what they have
@@ -111,6 +113,7 @@ const std::map<std::string, Number> numbers{
     {"--seconds", {&Options::seconds, 1, 1'000'000}},
     {"--puts-per-second", {&Options::puts_per_second, 0, 1'000'000'000}},
     {"--rounds", {&Options::rounds, 1, 1000}},
+    {"--kvilt-rounds", {&Options::kvilt_rounds, 0, 1000}},
     {"--latency-every", {&Options::latency_every, 1, 1'000'000}},
     {"--memory-bytes-max", {&Options::memory_bytes_max, 16 << 20, std::size_t{1} << 50}},
     {"--cache-bytes-max", {&Options::cache_bytes_max, 64 << 10, std::size_t{1} << 50}},

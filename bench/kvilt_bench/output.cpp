@@ -45,6 +45,9 @@ std::string row(const Results& results, const Result& result) {
         line += cell(times(result.rate(), results.best_peer(result)), 10);
         line += cell(result.engine->ordered ? times(result.rate(), results.rocksdb(result)) : "-", 9);
     }
+    if (const auto speedup = results.over_baseline(result))
+        line += printed("  %.2f of baseline", speedup->estimate) + printed(" (%.2f", speedup->low) +
+                printed(" to %.2f)", speedup->high);
     if (middle.heap_bytes > 0)
         line += printed("  heap %.2f MB", middle.heap_bytes / 1e6) +
                 printed(", reported %.2f MB", middle.cache_bytes / 1e6);
@@ -84,6 +87,10 @@ void derived(const Results& results, const Result& result, Visitor visit) {
     visit("space_amplification", result.amplification_space());
     visit("ratio_to_best_peer", best ? result.rate() / best->rate() : NAN);
     visit("ratio_to_rocksdb", rocksdb ? result.rate() / rocksdb->rate() : NAN);
+    const Speedup speedup = results.over_baseline(result).value_or(Speedup{NAN, NAN, NAN});
+    visit("ratio_to_baseline", speedup.estimate);
+    visit("ratio_to_baseline_low", speedup.low);
+    visit("ratio_to_baseline_high", speedup.high);
 }
 
 std::string best_peer_name(const Results& results, const Result& result) {

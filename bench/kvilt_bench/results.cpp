@@ -86,6 +86,20 @@ const Result* Results::rocksdb(const Result& result) const {
     return nullptr;
 }
 
+std::optional<Speedup> Results::over_baseline(const Result& result) const {
+    const std::string name = result.engine->name + std::string(baseline_suffix);
+    for (const Result& baseline : all_) {
+        if (baseline.engine->name != name || baseline.workload != result.workload) continue;
+        if (!result.failure.empty() || !baseline.failure.empty()) return std::nullopt;
+        std::vector<double> ratios;
+        for (std::size_t n = 0; n < std::min(result.rounds.size(), baseline.rounds.size()); ++n)
+            if (result.rounds[n].rate() > 0 && baseline.rounds[n].rate() > 0)
+                ratios.push_back(result.rounds[n].rate() / baseline.rounds[n].rate());
+        if (!ratios.empty()) return estimate_speedup(ratios);
+    }
+    return std::nullopt;
+}
+
 RunDescription describe_run(const std::vector<std::string>& words) {
     std::string command = "kvilt_bench";
     for (const std::string& word : words) command += " " + word;

@@ -5,11 +5,14 @@
 #include "limits.hpp"
 #include "measurements.hpp"
 #include "options.hpp"
+#include "speedup.hpp"
 #include <optional>
 #include <string>
 #include <vector>
 
 namespace bench {
+
+inline constexpr std::string_view baseline_suffix = "@baseline";
 
 // The result of one workload on one engine.
 struct Result {
@@ -37,6 +40,8 @@ public:
     const Result* best_peer(const Result& result) const;
     // The result of RocksDB for the same workload; null if there is none.
     const Result* rocksdb(const Result& result) const;
+    // The throughput relative to the engine's baseline, round by round; nothing if there is none or a round failed.
+    std::optional<Speedup> over_baseline(const Result& result) const;
 
 private:
     std::vector<Result> all_{};

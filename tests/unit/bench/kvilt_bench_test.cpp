@@ -1,9 +1,10 @@
-// Tests the latency histogram and the key distributions that kvilt_bench relies on.
+// Tests the statistics and the key distributions that kvilt_bench relies on.
 #include <doctest/doctest.h>
 
 #include "../../../bench/kvilt_bench/distributions.hpp"
 #include "../../../bench/kvilt_bench/keys.hpp"
 #include "../../../bench/kvilt_bench/latency.hpp"
+#include "../../../bench/kvilt_bench/speedup.hpp"
 #include <algorithm>
 #include <cmath>
 #include <set>
@@ -164,5 +165,30 @@ TEST_CASE("a value identifies its key and version") {
         CHECK(!values.is(values.of(1, 0).substr(1), 1, 0));
         CHECK(values.is_any(values.of(1, 1), 1, 1));
         CHECK(!values.is_any(values.of(1, 2), 1, 1));
+    }
+}
+
+TEST_CASE("a speedup ignores a disturbed round and has no interval for fewer than five rounds") {
+    const Speedup speedup = estimate_speedup(std::vector{0.9, 0.9, 0.9, 9.0});
+    CHECK(speedup.estimate == doctest::Approx(0.9));
+    CHECK(speedup.low == 0);
+    CHECK(std::isinf(speedup.high));
+    CHECK(estimate_speedup(std::vector{0.9, 0.91, 0.92, 0.93, 0.94}).high == doctest::Approx(0.94));
+}
+
+TEST_CASE("the interval of a speedup contains the true ratio in about nine of ten runs") {
+    Random random(3);
+    const auto noise = [&] { return 1 + static_cast<double>(random.below(1000)) / 2000; };
+    for (const std::size_t rounds : {9U, 21U}) {
+        int contained = 0;
+        for (int run = 0; run < 1000; ++run) {
+            std::vector<double> ratios(rounds);
+            for (double& ratio : ratios) ratio = 1.2 * noise();
+            for (double& ratio : ratios) ratio /= noise();
+            const Speedup speedup = estimate_speedup(ratios);
+            contained += speedup.low < 1.2 && 1.2 < speedup.high;
+        }
+        CHECK(contained >= 870);
+        CHECK(contained <= 940);
     }
 }
