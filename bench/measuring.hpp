@@ -2,7 +2,9 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
+#include <cstdint>
 #include <filesystem>
 #include <fstream>
 #include <stdexcept>
@@ -16,10 +18,22 @@ namespace bench {
 
 class Stopwatch {
 public:
-    double seconds() const { return std::chrono::duration<double>(std::chrono::steady_clock::now() - began_).count(); }
+    // If set, the total time in nanoseconds for which this process has been stopped, which stopwatches then exclude.
+    static inline const std::atomic<std::int64_t>* stopped_ns = nullptr;
+
+    double seconds() const { return std::chrono::duration<double>(now() - began_).count(); }
 
 private:
-    std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
+    static std::chrono::steady_clock::time_point now() {
+        if (stopped_ns == nullptr) return std::chrono::steady_clock::now();
+        for (;;) {
+            const std::int64_t stopped = *stopped_ns;
+            const auto time = std::chrono::steady_clock::now();
+            if (stopped == *stopped_ns) return time - std::chrono::nanoseconds(stopped);
+        }
+    }
+
+    std::chrono::steady_clock::time_point began_ = now();
 };
 
 // A new directory below `parent`, or below the system's directory for temporary files if `parent` is empty. Removed

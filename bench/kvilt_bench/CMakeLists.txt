@@ -108,4 +108,8 @@ add_test(NAME bench_kvilt_bench COMMAND kvilt_bench --entries 2000 --synced 16 -
 add_test(NAME bench_kvilt_bench_by_name COMMAND kvilt_bench --engines kvilt-lsm-cached,kvilt-cache,lru,s3-fifo
     --workloads readsmallcache,readurls,scanurls,scanurlsreverse,cachetraces --entries 2000 --operations 10k --rounds 1
     --without-limits)
-set_tests_properties(bench_kvilt_bench bench_kvilt_bench_by_name PROPERTIES LABELS bench TIMEOUT 300)
+add_test(NAME bench_kvilt_bench_time_slices COMMAND kvilt_bench --engines kvilt-lsm,kvilt-lsm@baseline
+    --baseline $<TARGET_FILE:kvilt_bench> --time-slice-ms 4 --workloads fillrandom,readrandom --entries 20k --rounds 1
+    --without-limits)
+set_tests_properties(bench_kvilt_bench bench_kvilt_bench_by_name bench_kvilt_bench_time_slices
+    PROPERTIES LABELS bench TIMEOUT 300)

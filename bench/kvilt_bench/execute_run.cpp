@@ -1,7 +1,9 @@
 // Runs the workloads in the child process, and measures their I/O, disk space and memory.
 #include "run.hpp"
+#include "time_slices.hpp"
 #include "workload.hpp"
 #include <chrono>
+#include <cmath>
 #include <cstdio>
 #include <fcntl.h>
 #include <filesystem>
@@ -69,7 +71,16 @@ double idle_bytes_on_disk(const std::string& directory) {
     }
 }
 
-void run_one(MeasuredStore& store, const Workload& workload) {
+std::vector<Measurements> run_between_barriers(MeasuredStore& store, const Workload& workload, SliceState& slices) {
+    slices.wait_at_barrier();
+    std::vector<Measurements> rows = workload.run(store);
+    slices.wait_at_barrier();
+    for (Measurements& row : rows) row.take(Histogram(), 0); // latencies include the other run's slices
+    return rows;
+}
+
+// `slices` is null unless the run alternates with another one.
+void run_one(MeasuredStore& store, const Workload& workload, SliceState* slices) {
     std::printf("begin %s\n", workload.name);
     std::fflush(stdout);
     if (workload.is(Trait::writes)) sync_files(store.directory());
@@ -77,9 +88,9 @@ void run_one(MeasuredStore& store, const Workload& workload) {
     const double before = bytes_written();
     const double reads_before = device_reads(store.directory());
     const double read_bytes_before = bytes_read();
-    std::vector<Measurements> rows = workload.run(store);
+    std::vector<Measurements> rows = slices ? run_between_barriers(store, workload, *slices) : workload.run(store);
     Measurements& first = rows.front();
-    first.device_reads = device_reads(store.directory()) - reads_before;
+    first.device_reads = slices ? NAN : device_reads(store.directory()) - reads_before;
     first.read_bytes = bytes_read() - read_bytes_before;
     if (workload.is(Trait::writes)) {
         const Stopwatch watch;
@@ -130,12 +141,16 @@ std::optional<Measurements> from_line(const std::string& line) {
     std::string kind;
     Measurements figures;
     if (!(words >> kind >> figures.workload) || kind != "figures") return std::nullopt;
-    Measurements::for_each(figures, [&](const char*, double& number) { words >> number; });
+    Measurements::for_each(figures, [&](const char*, double& number) {
+        if (std::string word; words >> word) number = std::stod(word); // unlike operator>>, this accepts "nan"
+    });
     if (!words) throw std::runtime_error("the child process sent a line that cannot be read: " + line);
     return figures;
 }
 
 void execute_run(const Candidate& candidate, const Options& options) {
+    const auto slices = options.time_slice_ms != 0 ? SliceState::map(options.run_directory) : nullptr;
+    if (slices) Stopwatch::stopped_ns = &slices->stopped_ns;
     MeasuredStore store(candidate, options);
     for (const std::string& name : options.run_workloads) {
         const Workload workload = workload_to_run(name, candidate.description, options);
@@ -146,7 +161,7 @@ void execute_run(const Candidate& candidate, const Options& options) {
         }
         if (fills && !workload.is(Trait::opens)) store.open(workload.purpose());
         try {
-            run_one(store, workload);
+            run_one(store, workload, slices.get());
         } catch (const std::exception& error) {
             throw std::runtime_error(name + ": " + error.what());
         }

@@ -74,13 +74,24 @@ void add_baselines(std::vector<Candidate>& candidates, const std::string& progra
     }
 }
 
+// Returns each of kvilt's compositions in `engines`, followed by its baseline. Other engines are left out.
+std::vector<const Candidate*> paired_with_baselines(const std::vector<const Candidate*>& engines,
+                                                    const std::vector<Candidate>& candidates) {
+    std::vector<const Candidate*> pairs;
+    for (const Candidate* engine : engines)
+        if (const Candidate* baseline = named(candidates, engine->description.name + std::string(baseline_suffix)))
+            pairs.insert(pairs.end(), {engine, baseline});
+    if (pairs.empty()) throw Usage("--time-slice-ms needs at least one of kvilt's compositions in --engines");
+    return pairs;
+}
+
 std::vector<const Candidate*> chosen(const std::vector<Candidate>& candidates, const Options& options) {
     std::vector<const Candidate*> engines;
     for (const Candidate& candidate : candidates)
         if (options.engines.empty() && !candidate.description.by_name) engines.push_back(&candidate);
     for (const std::string& name : options.engines) engines.push_back(&named_in("--engines", candidates, name));
     for (const std::string& name : options.once) static_cast<void>(named_in("--once", candidates, name));
-    return engines;
+    return options.time_slice_ms == 0 ? engines : paired_with_baselines(engines, candidates);
 }
 
 // Shows the progress on a terminal; otherwise prints a line for each run.
@@ -111,26 +122,43 @@ private:
     std::string what_{};
 };
 
-// Runs one sequence of workloads on one engine, and records the results.
-void run(const Candidate& candidate, const Sequence& sequence, Options options, Results& results,
-         const Progress& progress) {
-    const Description& engine = candidate.description;
+// Returns the options of the child process that runs `sequence` on `engine`.
+Options options_of_run(const Description& engine, const Sequence& sequence, Options options) {
     options.run_engine = engine.name;
     if (engine.name.ends_with(baseline_suffix)) {
         options.run_engine.resize(engine.name.size() - baseline_suffix.size());
         options.run_program = options.baseline;
     }
     options.run_workloads = sequence.for_engine(engine);
-    if (options.run_workloads.empty()) return;
-    const RunOutcome outcome =
-        run_in_child_process(options, [&](const std::string& name) { progress.workload_begins(name); });
+    return options;
+}
+
+void record(const RunOutcome& outcome, const Description& engine, const Sequence& sequence, Results& results) {
     for (const Measurements& row : outcome.rows)
         if (sequence.shows(row)) results.of(engine, row.workload).rounds.push_back(row);
     if (outcome.failure.empty()) return;
-    for (const std::string& name : options.run_workloads) {
+    for (const std::string& name : sequence.for_engine(engine)) {
         const bool there = std::ranges::find(outcome.rows, name, &Measurements::workload) != outcome.rows.end();
         if (!there && sequence.shows({.workload = name})) results.of(engine, name).failure = outcome.failure;
     }
+}
+
+// Runs one sequence of workloads on one engine, and records the results.
+void run(const Description& engine, const Sequence& sequence, const Options& options, Results& results,
+         const Progress& progress) {
+    const auto begins = [&](const std::string& name) { progress.workload_begins(name); };
+    record(run_in_child_process(options_of_run(engine, sequence, options), begins), engine, sequence, results);
+}
+
+// Like run(), for two engines that alternate in time slices.
+void run_together(const Description& first, const Description& second, const Sequence& sequence, const Options& options,
+                  Results& results) {
+    std::vector runs{options_of_run(first, sequence, options), options_of_run(second, sequence, options)};
+    runs[0].run_directory += "1";
+    runs[1].run_directory += "2";
+    const std::vector<RunOutcome> outcomes = run_in_time_slices(runs);
+    record(outcomes[0], first, sequence, results);
+    record(outcomes[1], second, sequence, results);
 }
 
 Results run_all(const std::vector<const Candidate*>& engines, const Options& options) {
@@ -158,10 +186,15 @@ Results run_all(const std::vector<const Candidate*>& engines, const Options& opt
                 // A run is affected by the memory and files that the previous run has freed. Every second round
                 // therefore runs backwards, and every pair of rounds begins with another engine.
                 const std::size_t place = round % 2 == 0 ? turn : engines.size() - 1 - turn;
-                const Candidate& engine = *engines[(round / 2 + place) % engines.size()];
-                if (round >= rounds_of(&engine)) continue;
-                progress.run_begins(round, engine.description.name);
-                run(engine, sequence, each, results, progress);
+                const std::size_t index = (round / 2 + place) % engines.size();
+                const Description& engine = engines[index]->description;
+                if (round >= rounds_of(engines[index])) continue;
+                progress.run_begins(round, engine.name);
+                if (sequence.for_engine(engine).empty()) continue;
+                if (options.time_slice_ms == 0)
+                    run(engine, sequence, each, results, progress);
+                else if (index % 2 == round % 2) // each of a pair gets the first slice in every second round
+                    run_together(engine, engines[index ^ 1]->description, sequence, each, results);
             }
     return results;
 }

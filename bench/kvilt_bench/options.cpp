@@ -28,6 +28,9 @@ figures are medians over the rounds.
                           then runs that version, and likewise for the other compositions
   --kvilt-rounds N        more rounds for kvilt's compositions and their baselines, which narrows the confidence
                           interval of their ratio (as many as --rounds)
+  --time-slice-ms N       run each composition together with its baseline, and switch between the two every N ms. This
+                          cancels most of the noise of a shared machine. Latencies, device reads and other stores are
+                          then not measured.
   --once A,B              run these engines only one round, because they would take most of the time
   --directory DIRECTORY   where stores are created and removed (the directory for temporary files)
   --compressed            use half-compressible values; engines compress with lz4, or with what they have
@@ -114,6 +117,7 @@ const std::map<std::string, Number> numbers{
     {"--puts-per-second", {&Options::puts_per_second, 0, 1'000'000'000}},
     {"--rounds", {&Options::rounds, 1, 1000}},
     {"--kvilt-rounds", {&Options::kvilt_rounds, 0, 1000}},
+    {"--time-slice-ms", {&Options::time_slice_ms, 0, 500}},
     {"--latency-every", {&Options::latency_every, 1, 1'000'000}},
     {"--memory-bytes-max", {&Options::memory_bytes_max, 16 << 20, std::size_t{1} << 50}},
     {"--cache-bytes-max", {&Options::cache_bytes_max, 64 << 10, std::size_t{1} << 50}},
@@ -145,6 +149,9 @@ void check(const Options& options) {
             throw Usage("--workloads: unknown workload \"" + name + "\"; --help lists them");
     if (!options.memory_group.empty() && options.memory_bytes_max == 0)
         throw Usage("--memory-group needs --memory-bytes-max, the limit of the group");
+    if (options.time_slice_ms != 0 && options.baseline.empty()) throw Usage("--time-slice-ms needs --baseline");
+    if (options.time_slice_ms != 0 && !options.memory_group.empty())
+        throw Usage("--time-slice-ms cannot be combined with --memory-group, whose limit the two runs would share");
 }
 
 } // namespace

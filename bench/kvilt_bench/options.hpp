@@ -22,7 +22,8 @@ struct Options {
     std::size_t seconds = 60;        // duration of sustained workloads
     std::size_t puts_per_second = 0; // their rate limit, or 0 for none
     std::size_t rounds = 3;
-    std::size_t kvilt_rounds = 0; // if larger than `rounds`, replaces it for kvilt and its baseline
+    std::size_t kvilt_rounds = 0;  // if larger than `rounds`, replaces it for kvilt and its baseline
+    std::size_t time_slice_ms = 0; // if not 0, kvilt and its baseline run together; see time_slices.hpp
     std::size_t latency_every = 8;
     std::size_t memory_bytes_max = 0;
     std::size_t cache_bytes_max = 0;

@@ -22,6 +22,9 @@ struct RunOutcome {
 // contains errors of the run. Throws if the process cannot be started, and if the user interrupts.
 RunOutcome run_in_child_process(const Options& options, const std::function<void(const std::string&)>& begins);
 
+// Like run_in_child_process(), but starts all runs together and alternates between them; see time_slices.hpp.
+std::vector<RunOutcome> run_in_time_slices(const std::vector<Options>& runs);
+
 // The user has interrupted.
 struct Interrupted {};
 

@@ -1,5 +1,6 @@
 // Starts a run in a child process and reads its output.
 #include "run.hpp"
+#include "time_slices.hpp"
 #include <array>
 #include <cerrno>
 #include <chrono>
@@ -8,6 +9,7 @@
 #include <fcntl.h>
 #include <filesystem>
 #include <fstream>
+#include <list>
 #include <poll.h>
 #include <stdexcept>
 #include <sys/prctl.h>
@@ -58,6 +60,8 @@ public:
         }
         ::close(output_);
     }
+
+    pid_t id() const { return id_; }
 
     // Returns the next line of its output, or nothing at the end. Throws when `deadline` has passed.
     std::optional<std::string> line(Clock::time_point deadline) {
@@ -114,34 +118,72 @@ private:
     std::string text_{};
 };
 
-} // namespace
+std::string errors_path(const Options& options) { return options.run_directory + ".errors"; }
 
-RunOutcome run_in_child_process(const Options& options, const std::function<void(const std::string&)>& begins) {
-    const std::string errors_path = options.run_directory + ".errors";
-    std::filesystem::create_directory(options.run_directory);
+Clock::time_point deadline_of(const Options& options) {
+    return Clock::now() + std::chrono::seconds(options.timeout_seconds);
+}
+
+// Reads the output of a run until it exits or fails.
+RunOutcome collect(Process& process, const Options& options, const std::function<void(const std::string&)>& begins) {
     RunOutcome outcome;
     bool done = false;
-    {
-        Process process(options, errors_path);
-        const auto deadline = Clock::now() + std::chrono::seconds(options.timeout_seconds);
-        try {
-            while (const auto line = process.line(deadline)) {
-                if (line->starts_with("begin ")) begins(line->substr(6));
-                if (auto figures = from_line(*line)) outcome.rows.push_back(std::move(*figures));
-                done = done || *line == "done";
-            }
-            outcome.failure = process.end();
-        } catch (const std::runtime_error& error) {
-            outcome.failure = error.what();
+    const auto deadline = deadline_of(options);
+    try {
+        while (const auto line = process.line(deadline)) {
+            if (line->starts_with("begin ")) begins(line->substr(6));
+            if (auto figures = from_line(*line)) outcome.rows.push_back(std::move(*figures));
+            done = done || *line == "done";
         }
+        outcome.failure = process.end();
+    } catch (const std::runtime_error& error) {
+        outcome.failure = error.what();
     }
     if (!done || !outcome.failure.empty()) {
         if (outcome.failure.empty()) outcome.failure = "the run ended early";
-        if (const std::string last = last_line(errors_path); !last.empty()) outcome.failure += ": " + last;
+        if (const std::string last = last_line(errors_path(options)); !last.empty()) outcome.failure += ": " + last;
     }
-    std::filesystem::remove_all(options.run_directory);
-    std::filesystem::remove(errors_path);
     return outcome;
+}
+
+void remove_files(const Options& options) {
+    std::filesystem::remove_all(options.run_directory);
+    std::filesystem::remove(errors_path(options));
+    std::filesystem::remove(SliceState::path(options.run_directory));
+}
+
+} // namespace
+
+RunOutcome run_in_child_process(const Options& options, const std::function<void(const std::string&)>& begins) {
+    std::filesystem::create_directory(options.run_directory);
+    RunOutcome outcome;
+    {
+        Process process(options, errors_path(options));
+        outcome = collect(process, options, begins);
+    }
+    remove_files(options);
+    return outcome;
+}
+
+// The output of a run fits in its pipe, so it can be read afterwards.
+std::vector<RunOutcome> run_in_time_slices(const std::vector<Options>& runs) {
+    std::vector<RunOutcome> outcomes;
+    std::list<Process> processes;
+    std::vector<SlicedProcess> sliced;
+    for (const Options& run : runs) {
+        std::filesystem::create_directory(run.run_directory);
+        auto state = SliceState::map(run.run_directory);
+        sliced.push_back({processes.emplace_back(run, errors_path(run)).id(), std::move(state)});
+    }
+    try {
+        alternate(sliced, std::chrono::milliseconds(runs.front().time_slice_ms), deadline_of(runs.front()));
+        for (Process& process : processes) outcomes.push_back(collect(process, runs[outcomes.size()], [](auto&) {}));
+    } catch (const std::runtime_error& error) {
+        outcomes.assign(runs.size(), {.failure = error.what()});
+    }
+    processes.clear();
+    std::ranges::for_each(runs, remove_files);
+    return outcomes;
 }
 
 void limit_memory_group(const std::string& path, std::size_t bytes_max) {
