@@ -176,7 +176,7 @@ public:
         prefetch_line(bucket()->directory_bits(slot_bits()) + HashWord::home_slot(hash, slot_bits()));
     }
     // Returns the first record that find() would compare against the key.
-    const LogRecord* first_tagged(std::uint64_t hash) const noexcept {
+    LogRecord* first_tagged(std::uint64_t hash) const noexcept {
         Slot* const slots = bucket()->slots();
         for (std::size_t at = HashWord::home_slot(hash, slot_bits());; at = (at + 1) & mask()) {
             const HashWord word = slots[at].load(std::memory_order_acquire);

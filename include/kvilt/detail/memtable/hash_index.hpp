@@ -40,15 +40,21 @@ public:
         bool step() noexcept {
             if (!waits_) return false;
             waits_ = false;
-            LogRecord::prefetch(bucket_.first_tagged(hash_));
+            candidate_ = bucket_.first_tagged(hash_);
+            LogRecord::prefetch(candidate_);
             return true;
         }
-        LogRecord* record() const noexcept { return find_in(bucket_, hash_, key_); }
+        // Probes again only after a tag collision, or to count the use.
+        LogRecord* record() const noexcept {
+            if (!CountsUses && (candidate_ == nullptr || coding::equal(candidate_->key(), key_))) return candidate_;
+            return find_in(bucket_, hash_, key_);
+        }
 
     private:
         Bytes key_{};
         std::uint64_t hash_ = 0;
         BucketRef bucket_{};
+        LogRecord* candidate_ = nullptr; // the first record whose tag matches
         bool waits_ = false;
     };
 
