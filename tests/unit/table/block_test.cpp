@@ -67,8 +67,9 @@ void check_group(const Records& records, std::size_t shared, std::size_t slack) 
     const GroupReader reader(bytes.data(), bytes.data() + bytes.size());
     DecodedGroup group;
     REQUIRE(group.decode(reader));
-    REQUIRE(same(group.move_to_last(), records.back()));
-    for (std::size_t n = records.size() - 1; n > 0; --n) REQUIRE(same(group.previous(), records[n - 1]));
+    group.move_to_last();
+    for (std::size_t n = records.size() - 1; n > 0; --n, group.previous()) REQUIRE(same(group.record(), records[n]));
+    REQUIRE(same(group.record(), records.front()));
     REQUIRE(group.is_at_first());
     Record found;
     for (const OwnedRecord& record : records) {
@@ -178,7 +179,10 @@ TEST_CASE("a group of 255 entries is decoded although kvilt never writes one") {
     for (int n = 0; n < 255; ++n) bytes += {static_cast<char>(n % 100), 1 << 2 | 1, 0, 7, 'k'};
     DecodedGroup group;
     REQUIRE(group.decode({bytes.data(), bytes.data() + bytes.size()}));
-    for (std::size_t n = 1; n < 255; ++n) REQUIRE(group.next().key == std::string(n % 100 + 1, 'k'));
+    for (std::size_t n = 1; n < 255; ++n) {
+        group.next();
+        REQUIRE(group.record().key == std::string(n % 100 + 1, 'k'));
+    }
     CHECK(group.is_at_last());
 }
 
@@ -195,7 +199,10 @@ TEST_CASE("decoding and searching a corrupt group is safe") {
             for (int bit = 0; bit < 8; ++bit) {
                 byte = static_cast<char>(byte ^ (1 << bit));
                 GroupReader reader(bytes.data(), bytes.data() + bytes.size());
-                if (group.decode(reader)) REQUIRE(group.move_to_last().key.size() <= GroupReader::key_bytes_max);
+                if (group.decode(reader)) {
+                    group.move_to_last();
+                    REQUIRE(group.record().key.size() <= GroupReader::key_bytes_max);
+                }
                 Record found;
                 if (reader.find(records.back().key, sequence_max, found)) REQUIRE(found.key == records.back().key);
                 byte = static_cast<char>(byte ^ (1 << bit));

@@ -24,6 +24,11 @@ struct Player {
     std::uint64_t second = highest;
     std::size_t source = no_source;
 
+    // Compiles to a subtraction with borrow, which halves the latency of comparing the two halves separately.
+    bool is_below(const Player& other) const noexcept {
+        __extension__ using Wide = unsigned __int128;
+        return (Wide{first} << 64 | second) < (Wide{other.first} << 64 | other.second);
+    }
     bool ties(const Player& other) const noexcept { return ((first ^ other.first) | (second ^ other.second)) == 0; }
 };
 
@@ -84,7 +89,7 @@ public:
 
     bool valid() const noexcept { return valid_; }
     decltype(auto) record() const { return std::as_const(*winner_).record(); } // valid until the merge moves
-    std::size_t source() const noexcept { return winner_index(); } // the index of the source that has the record
+    std::size_t source() const noexcept { return winner_index_; } // the index of the source that has the record
     const Result<void>& status() const noexcept { return status_; }
 
 private:
@@ -136,7 +141,7 @@ private:
     [[gnu::always_inline]] void replay() { count_ == 1 ? set_winner() : replay_path(); }
     // Replays the matches on the path from the previous winner, which has just moved, to the root.
     void replay_path() {
-        const std::size_t moved = winner_index();
+        const std::size_t moved = winner_index_;
         Player winner = next_players_[moved];
         if (winner.source == no_source) [[unlikely]]
             winner = player(moved);
@@ -146,12 +151,9 @@ private:
     }
     // Branch-free: with sources of similar size, the outcome is random and a branch would often be mispredicted.
     [[gnu::always_inline]] void match(Player& loser, Player& winner) const {
-        std::uint64_t swaps = static_cast<std::uint64_t>(loser.first < winner.first) |
-                              (static_cast<std::uint64_t>(loser.first == winner.first) &
-                               static_cast<std::uint64_t>(loser.second < winner.second));
+        std::uint64_t mask = 0 - static_cast<std::uint64_t>(loser.is_below(winner));
         if (loser.ties(winner)) [[unlikely]]
-            swaps = precedes(loser.source, winner.source) ? 1 : 0;
-        const std::uint64_t mask = 0 - swaps;
+            mask = 0 - static_cast<std::uint64_t>(precedes(loser.source, winner.source));
         conditional_swap(loser.first, winner.first, mask);
         conditional_swap(loser.second, winner.second, mask);
         conditional_swap(loser.source, winner.source, mask);
@@ -165,8 +167,10 @@ private:
 
     void set_winner(const Player& winner) {
         const bool at_end = (winner.first & winner.second) == highest && !has_record(winner.source);
-        if (!at_end) [[likely]]
+        if (!at_end) [[likely]] {
+            winner_index_ = winner.source;
             winner_ = sources_.data() + winner.source;
+        }
         valid_ = !at_end && status_.has_value();
     }
     [[gnu::always_inline]] void set_winner() { // for a single source
@@ -174,7 +178,6 @@ private:
         if (!valid_) [[unlikely]]
             status_ = winner_->status();
     }
-    std::size_t winner_index() const noexcept { return static_cast<std::size_t>(winner_ - sources_.data()); }
 
     bool has_record(std::size_t at) const { return at < count_ && sources_[at].valid(); }
 
@@ -194,7 +197,8 @@ private:
     std::vector<Player> losers_; // indexed by node, starting at 1; empty for a single source
     // For each source, the Player that it will have after its next step, or no_source if that is not known yet.
     std::vector<Player> next_players_;
-    Source* winner_; // points into sources_
+    Source* winner_;               // points into sources_
+    std::size_t winner_index_ = 0; // redundant, but deriving it takes a multiplication on each step's critical path
     bool forwards_ = true;
     bool valid_ = false;
     Result<void> status_{};

@@ -84,11 +84,10 @@ public:
         if (start()) open_last_entry(blocks());
     }
 
-    void next() {
+    [[gnu::always_inline]] void next() {
         if (in_group_) [[unlikely]] {
             if (group_.is_at_last()) return leave_group_forwards();
-            record_ = group_.next();
-            return;
+            return group_.next();
         }
         prefetch_ahead(prefetch_distance_);
         if (at_ + 1 < block_.count()) [[likely]]
@@ -100,8 +99,7 @@ public:
     void previous() {
         if (in_group_) [[unlikely]] {
             if (group_.is_at_first()) return leave_group_backwards();
-            record_ = group_.previous();
-            return;
+            return group_.previous();
         }
         prefetch_ahead(-prefetch_distance_);
         if (at_ > 0)
@@ -123,7 +121,7 @@ public:
     bool valid() const noexcept { return valid_; }
 
     // Requires valid(). The record is valid until the cursor moves.
-    const Record& record() const noexcept { return record_; }
+    const Record& record() const noexcept { return in_group_ ? group_.record() : record_; }
 
     Result<void> status() const { return status_; }
 
@@ -139,7 +137,7 @@ private:
     [[gnu::always_inline]] void prefetch_ahead(std::ptrdiff_t distance,
                                                std::size_t lines = entry_lines) const noexcept {
         const auto there =
-            reinterpret_cast<std::uintptr_t>(record_.cell.value.data()) + static_cast<std::uintptr_t>(distance);
+            reinterpret_cast<std::uintptr_t>(record().cell.value.data()) + static_cast<std::uintptr_t>(distance);
         prefetch_lines(there, lines); // may point past the end of the file
     }
 
@@ -230,7 +228,7 @@ private:
     void position_at_last(std::size_t at) {
         position_at(at);
         if (in_group_) [[unlikely]]
-            copy_fields(group_.move_to_last(), record_);
+            group_.move_to_last();
     }
     void position_at(std::size_t at) { position_at(at, block_.entry_at(block_.offset(at))); }
     [[gnu::always_inline]] void position_at(std::size_t at, const char* entry) {
@@ -251,7 +249,6 @@ private:
         valid_ = in_group_ = false; // decode() may throw
         if (!group_.decode(block_.group(at_))) return report_changed_entry();
         valid_ = in_group_ = true;
-        record_ = group_.record();
     }
     [[gnu::cold, gnu::noinline]] void report_changed_entry() {
         status_ = reader_->parts_.corruption(reader_->parts_.index.handle(number_).offset,
@@ -268,7 +265,7 @@ private:
         in_group_ = false;
         if (at_ == 0) return open_previous_block();
         is_group(--at_) ? open_group() : position_at(at_);
-        if (in_group_) copy_fields(group_.move_to_last(), record_);
+        if (in_group_) group_.move_to_last();
     }
     bool is_group(std::size_t at) const noexcept { return block_.group(at).has_next(); }
 
@@ -277,7 +274,7 @@ private:
     [[gnu::noinline]] bool seek_in_group(std::size_t at, Bytes key) {
         if (!is_group(at)) return false;
         at_ = at;
-        for (open_group(); valid_ && record_.key < key; record_ = group_.next()) {
+        for (open_group(); valid_ && group_.record().key < key; group_.next()) {
             if (!group_.is_at_last()) continue;
             group_.swap_buffers();
             in_group_ = false;
@@ -304,7 +301,7 @@ private:
     std::size_t at_ = 0;            // the current restart point
     const char* end_ = nullptr;     // the end of the current entry, unless it is in a group
     DecodedGroup group_{};
-    Record record_{};
+    Record record_{};                     // the current entry, unless it is in a group
     std::size_t peeked_at_ = no_position; // the restart point that peek_next() decoded
     const char* peeked_end_ = nullptr;
     Record peeked_{};

@@ -42,7 +42,7 @@ public:
         cursor_->seek_first();
         enter_next_file_at_end();
     }
-    void next() {
+    [[gnu::always_inline]] void next() {
         cursor_->next();
         enter_next_file_at_end();
     }

@@ -122,11 +122,11 @@ private:
     // Holds a value or stamp while the merge moves on. Keys need no copy, because they are held for only one step.
     using Held = std::conditional_t<stable_values(), Bytes, std::string>;
 
-    // Compares the last eight bytes first, because adjacent keys usually share a prefix.
+    // Compares the last eight bytes first, because adjacent keys usually share a prefix. Whether their sizes are equal
+    // is unpredictable, so the sizes get no branch of their own.
     [[gnu::always_inline]] static bool keys_equal(Bytes a, Bytes b) noexcept {
-        if (a.size() != b.size()) return false;
-        if (a.size() >= 8 && coding::load<std::uint64_t>(a.data() + a.size() - 8) !=
-                                 coding::load<std::uint64_t>(b.data() + b.size() - 8))
+        const auto tail = [](Bytes key) { return coding::load<std::uint64_t>(key.data() + key.size() - 8); };
+        if (a.size() >= 8 && b.size() >= 8 && ((a.size() ^ b.size()) | (tail(a) ^ tail(b))) != 0) [[likely]]
             return false;
         return a == b;
     }

@@ -124,7 +124,7 @@ private:
     bool valid_ = false;
 };
 
-// A Merge source for an LSM store, which wraps either a memtable or a run.
+// A Merge source for an LSM store, which wraps either a memtable or a run. It may be moved only before its first seek.
 template <class Index, class RunCursor>
 class MemTableOrRun {
 public:
@@ -132,27 +132,63 @@ public:
     template <class Tables, class Version>
     MemTableOrRun(const Tables& tables, const Version& version, std::size_t run) : run_(tables, version, run) {}
 
-    void seek(Bytes key) { memtable_ ? memtable_->seek(key) : run_.seek(key); }
+    void seek(Bytes key) {
+        move([key](auto& cursor) { cursor.seek(key); });
+    }
     // seek() split into three steps; see table/concept.hpp.
     void seek_index(Bytes key) {
         if (!memtable_) run_.seek_index(key);
     }
     void seek_block(Bytes key) { memtable_ ? memtable_->seek(key) : run_.seek_block(key); }
     void seek_entry(Bytes key) {
-        if (!memtable_) run_.seek_entry(key);
+        if (memtable_) return remember(*memtable_);
+        run_.seek_entry(key);
+        remember(run_);
     }
-    void seek_first() { memtable_ ? memtable_->seek_first() : run_.seek_first(); }
-    void next() { memtable_ ? memtable_->next() : run_.next(); }
-    void seek_before(Bytes key) { memtable_ ? memtable_->seek_before(key) : run_.seek_before(key); }
-    void seek_last() { memtable_ ? memtable_->seek_last() : run_.seek_last(); }
-    void previous() { memtable_ ? memtable_->previous() : run_.previous(); }
+    void seek_first() {
+        move([](auto& cursor) { cursor.seek_first(); });
+    }
+    [[gnu::always_inline]] void next() {
+        if (memtable_) return next_in_memtable();
+        run_.next();
+        remember(run_);
+    }
+    void seek_before(Bytes key) {
+        move([key](auto& cursor) { cursor.seek_before(key); });
+    }
+    void seek_last() {
+        move([](auto& cursor) { cursor.seek_last(); });
+    }
+    void previous() {
+        move([](auto& cursor) { cursor.previous(); });
+    }
     const Record* peek_next(bool forwards) { return memtable_ ? nullptr : run_.peek_next(forwards); }
 
-    bool valid() const { return memtable_ ? memtable_->valid() : run_.valid(); }
-    const Record& record() const { return memtable_ ? memtable_->record() : run_.record(); }
+    bool valid() const noexcept { return record_ != nullptr; }
+    const Record& record() const noexcept { return *record_; }
     Result<void> status() const { return memtable_ ? memtable_->status() : run_.status(); }
 
 private:
+    template <class Move>
+    [[gnu::always_inline]] void move(Move step) {
+        if (memtable_) {
+            step(*memtable_);
+            remember(*memtable_);
+        } else {
+            step(run_);
+            remember(run_);
+        }
+    }
+    [[gnu::noinline]] void next_in_memtable() {
+        memtable_->next();
+        remember(*memtable_);
+    }
+    template <class Cursor>
+    [[gnu::always_inline]] void remember(const Cursor& cursor) {
+        record_ = cursor.valid() ? &cursor.record() : nullptr;
+    }
+
+    const Record* record_ = nullptr; // saves every access a test for the kind of source; null if there is no record
     std::optional<MemTableCursor<Index>> memtable_{}; // empty for a run
     RunCursor run_{};
 };

@@ -246,9 +246,9 @@ public:
     const Record& record() const noexcept { return current_->record; }
     bool is_at_first() const noexcept { return current_ == slots_.get(); }
     bool is_at_last() const noexcept { return current_ == last_; }
-    const Record& next() noexcept { return (++current_)->record; }
-    const Record& previous() noexcept { return (--current_)->record; }
-    const Record& move_to_last() noexcept { return (current_ = last_)->record; }
+    void next() noexcept { ++current_; }
+    void previous() noexcept { --current_; }
+    void move_to_last() noexcept { current_ = last_; }
 
 private:
     struct Slot {
