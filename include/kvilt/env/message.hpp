@@ -15,14 +15,14 @@ namespace kvilt {
 /// reply.
 ///
 /// The kinds from `group_status` to `apply_catch_up` occur only in rings with leaders. In these messages, `shard`
-/// identifies a replica group, `number` is a term and `hinted_for` is the leader of that term. The `context` of the
+/// identifies a replica group, and `term` and `leader` name the leader that the sender follows. The `context` of the
 /// reply holds the receiver's status in the group.
 ///
-/// `read_members` and `adopt_members` occur only in leaderless rings. Their `number` is a fence epoch that the receiver
-/// must not have seen before.
+/// `read_members` and `adopt_members` change the membership. The receiver must not have seen their
+/// `new_fence_epoch` before.
 enum class MessageKind : std::uint8_t {
-    /// Answers the request identified by `operation`, with either a result or an `error`. In an error reply, `number`
-    /// is the replying node's fence epoch, and `context` holds a timestamp later than that of any tombstone the node
+    /// Answers the request identified by `operation`, with either a result or an `error`. In an error reply,
+    /// `fence_epoch` is the replying node's, and `context` holds a timestamp later than that of any tombstone the node
     /// has dropped.
     reply,
     /// Reads one key. The reply carries the `cell`, if the receiver has one.
@@ -33,11 +33,11 @@ enum class MessageKind : std::uint8_t {
     /// Asks the receiver to build a cell from `write_kind`, `context` and the value in `payload`, and to merge it. The
     /// reply carries the merged `cell`. This request is not idempotent: a duplicate would create a second cell.
     update,
-    /// Reads one page of a scan, of at most `number` bytes. `key` is the first key, or the exclusive upper bound of a
-    /// reverse scan. The reply carries the cells in `payload`, and its `number` is 1 if more cells follow.
+    /// Reads one page of a scan, of about `page_bytes` bytes. `key` is the first key, or the exclusive upper bound of a
+    /// reverse scan. The reply carries the cells in `payload`, and sets `has_more` if cells follow.
     read_page,
-    /// Fetches digests for anti-entropy. `number` is a level of the Merkle tree, `payload` lists tree nodes on that
-    /// level, and `context` lists the shards to compare (empty means all shards that both nodes hold). The reply
+    /// Fetches digests for anti-entropy. `payload` lists nodes on the level `tree_level` of the Merkle
+    /// tree, and `context` lists the shards to compare (empty means all shards that both nodes hold). The reply
     /// carries the digests in `payload`.
     digests,
     /// Lists the keys under the Merkle tree leaves in `payload`; `context` selects shards as for `digests`. The reply
@@ -46,18 +46,18 @@ enum class MessageKind : std::uint8_t {
     /// Merges the cells in `payload`, and requests the receiver's cells for the keys listed in `context`. The reply
     /// carries the requested cells in `payload`.
     exchange,
-    /// Lists a shard's tombstones. The reply carries their keys and digests in `payload` and their latest time in
-    /// `number`.
+    /// Lists a shard's tombstones. The reply carries their keys and digests in `payload` and sets
+    /// `latest_time`.
     list_tombstones,
     /// Asks which of the tombstones in `payload` (keys and digests) the receiver also stores durably. The reply lists
     /// them in `payload`.
     confirm_tombstones,
-    /// Moves the receiver to the fence epoch in `number`, after which it rejects messages from earlier epochs. The
-    /// receiver also advances its clock past the timestamps in `context`. In the reply, `number` is the number of hints
-    /// that the receiver stores, and `context` is a timestamp later than any tombstone purged so far.
+    /// Moves the receiver to `new_fence_epoch`, after which it rejects messages from earlier epochs. The
+    /// receiver also advances its clock past the timestamps in `context`. The reply sets `has_hints`, and its
+    /// `context` is a timestamp later than any tombstone purged so far.
     fence,
     /// Drops the tombstones in `payload`. Every replica must already have confirmed them through `confirm_tombstones`.
-    /// `number` is a fence epoch that all nodes had entered before the confirmations were collected.
+    /// All nodes had entered `new_fence_epoch` before the confirmations were collected.
     drop_tombstones,
     /// Requests the receiver's status in the replica group, and does nothing else. If the request specifies a term, the
     /// status reflects only the receiver's durable writes.
@@ -77,11 +77,10 @@ enum class MessageKind : std::uint8_t {
     /// Fetches the receiver's member table. The reply uses these fields:
     ///
     /// - `payload` is the member table.
-    /// - `number` is the version of the latest shard moves whose data the receiver has received in full.
-    /// - `hinted_for` is the receiver's own ID if the receiver is storing hints.
+    /// - `received_version` and `has_hints` describe the receiver.
     /// - `context` has the same meaning as in a `fence` reply.
     read_members,
-    /// Installs the member table in `payload`. The table takes effect with the fence epoch in `number`. `context` has
+    /// Installs the member table in `payload`. The table takes effect with `new_fence_epoch`. `context` has
     /// the same meaning as in a `fence` request.
     adopt_members,
 };
@@ -119,22 +118,31 @@ struct Message {
     NodeId from{};                         ///< The sender.
     NodeId to{};                           ///< The receiver.
     NodeId hinted_for = no_node;           ///< For hinted handoff, the replica that the write is meant for.
+    NodeId leader = no_node;               ///< The leader of the replica group in `term`.
     /// The version of the sender's placement. A node rejects requests whose version differs from its own.
     PlacementVersion placement_version = 0;
     /// The sender's fence epoch. A ring starts a new epoch before a purge, rebuild or membership change, and a node
     /// that has entered the new epoch rejects requests from earlier ones.
     std::uint64_t fence_epoch = 0;
-    std::uint64_t operation = 0; ///< Identifies the sender's operation; the reply echoes it.
-    std::uint64_t number = 0;    ///< A numeric argument or result whose meaning depends on `kind`.
-    ShardId shard = 0;           ///< The shard that the request applies to.
-    Kind write_kind = Kind::put; ///< Whether an `update` is a put or a deletion.
-    bool reverse = false;        ///< Whether `read_page` scans in descending key order.
-    bool sync = false;           ///< Whether the write must be durable before the receiver replies.
-    std::optional<Errc> error{}; ///< Set in a reply if the request failed.
-    Bytes key{};                 ///< The key that the request applies to.
-    std::optional<Cell> cell{};  ///< The version of the key that is being written or returned.
-    Bytes context{};             ///< Encoded metadata whose meaning depends on `kind`.
-    Bytes payload{};             ///< Encoded data whose meaning depends on `kind`.
+    std::uint64_t operation = 0;       ///< Identifies the sender's operation; the reply echoes it.
+    std::uint64_t term = 0;            ///< The election term of the replica group, or 0 for none.
+    std::uint64_t new_fence_epoch = 0; ///< The epoch that a fence or a membership change begins.
+    /// The version of the latest shard moves whose data the replying node has received in full.
+    std::uint64_t received_version = 0;
+    std::uint64_t latest_time = 0; ///< The greatest timestamp among the tombstones in a reply.
+    ShardId shard = 0;             ///< The shard that the request applies to.
+    std::uint32_t page_bytes = 0;  ///< The size at which `read_page` ends its page.
+    std::uint8_t tree_level = 0;   ///< The level of the Merkle tree that `digests` asks for.
+    Kind write_kind = Kind::put;   ///< Whether an `update` is a put or a deletion.
+    bool reverse = false;          ///< Whether `read_page` scans in descending key order.
+    bool sync = false;             ///< Whether the write must be durable before the receiver replies.
+    bool has_more = false;         ///< Whether more cells follow the page in a reply.
+    bool has_hints = false;        ///< Whether the replying node stores hints.
+    std::optional<Errc> error{};   ///< Set in a reply if the request failed.
+    Bytes key{};                   ///< The key that the request applies to.
+    std::optional<Cell> cell{};    ///< The version of the key that is being written or returned.
+    Bytes context{};               ///< Encoded metadata whose meaning depends on `kind`.
+    Bytes payload{};               ///< Encoded data whose meaning depends on `kind`.
 
     /// Estimates the size of the message on the wire, in bytes.
     std::size_t bytes() const noexcept {

@@ -35,7 +35,7 @@ public:
 
     sim::RingNetwork::Fate operator()(sim::OwnedMessage& sent) {
         Message& message = sent.message();
-        if (message.kind == MessageKind::adopt_members) told_[message.operation] = message.number;
+        if (message.kind == MessageKind::adopt_members) told_[message.operation] = message.new_fence_epoch;
         if (message.kind == MessageKind::adopt_members || message.kind == MessageKind::read_members) return Fate::send;
         if (message.kind == MessageKind::reply) {
             const auto told = told_.find(message.operation);

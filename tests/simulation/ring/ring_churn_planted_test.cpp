@@ -127,7 +127,7 @@ TEST_CASE("planted bug: a batch of moves starts before the previous batch ends")
                 moves_version = MemberTable::read(message.payload)->moves_version;
             if (message.kind == MessageKind::read_members) asked = message.operation;
             if (message.kind == MessageKind::reply && message.operation == asked && !message.error)
-                message.number = moves_version;
+                message.received_version = moves_version;
             return Fate::send;
         };
     });

@@ -100,7 +100,7 @@ TEST_CASE("planted bug: a read does not check the leader's term") {
 TEST_CASE("planted bug: nodes vote for a candidate that lacks writes") {
     const auto careless = [](sim::OwnedMessage& sent) {
         const Message& message = sent.message();
-        if (message.kind != MessageKind::request_vote || message.to == message.hinted_for) return Fate::send;
+        if (message.kind != MessageKind::request_vote || message.to == message.leader) return Fate::send;
         std::string beyond_all;
         cluster::Position{~std::uint64_t{0}, ~std::uint64_t{0}}.append_to(beyond_all);
         sent.set_context(beyond_all);

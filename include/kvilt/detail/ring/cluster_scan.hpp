@@ -66,8 +66,8 @@ private:
     friend kvilt::detail::CursorBase<ClusterScan>;
     using Gate = typename RingNodes<Ring>::Gate;
     static constexpr bool ordered = Ring::Partition::Map::ordered;
-    static constexpr std::size_t page_bytes_min = 4 * 1024;
-    static constexpr std::size_t page_bytes_max = 64 * 1024;
+    static constexpr std::uint32_t page_bytes_min = 4 * 1024;
+    static constexpr std::uint32_t page_bytes_max = 64 * 1024;
 
     bool start(kvilt::detail::Direction direction, std::optional<Bytes> gap) {
         reverse_ = direction == kvilt::detail::Direction::backward;
@@ -218,7 +218,7 @@ private:
     ConsistencyLevel level_;
     KeySpace rows_;
     std::optional<ShardId> only_;
-    std::size_t page_bytes_;
+    std::uint32_t page_bytes_;
     bool reverse_ = false;
     bool keeps_siblings_ = false;
     std::string value_{}; // of the current cell, if the policy can have siblings

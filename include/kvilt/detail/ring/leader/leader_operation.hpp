@@ -100,8 +100,8 @@ protected:
     // A message about the group, with a term and its leader if there is one.
     Message about_group(MessageKind kind, const Leader& leader = {}) const {
         return {.kind = kind,
-                .hinted_for = leader.node,
-                .number = leader.term,
+                .leader = leader.node,
+                .term = leader.term,
                 .shard = this->coordinator().placement().first_shard(group_)};
     }
 

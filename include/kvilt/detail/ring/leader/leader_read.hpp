@@ -75,7 +75,7 @@ private:
     }
 
     void ask_for_it(NodeId node, NodeId leader) {
-        Message request{.hinted_for = leader, .shard = shard_};
+        Message request{.leader = leader, .shard = shard_};
         describe(request);
         this->ask(node, Purpose::request, round_, request);
     }
@@ -228,13 +228,13 @@ public:
 private:
     void describe(Message& request) const override {
         request.kind = MessageKind::read_page;
-        request.number = request_.bytes;
+        request.page_bytes = request_.bytes;
         request.reverse = request_.reverse;
         request.key = request_.from;
     }
     Position keep(const Message& reply, const GroupStatus& status) override {
         cells_ = reply.payload;
-        more_ = reply.number != 0;
+        more_ = reply.has_more;
         return status.position;
     }
 

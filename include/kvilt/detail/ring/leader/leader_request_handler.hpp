@@ -185,7 +185,7 @@ private:
             return answer(*group, group->vote(leader_of(request), at), request, reply, sink);
         }
         case MessageKind::begin_term:
-            return answer(*group, group->become_leader(request.number), request, reply, sink);
+            return answer(*group, group->become_leader(request.term), request, reply, sink);
         case MessageKind::append_write:
             return append_write(*group, request, reply, sink);
         case MessageKind::read_catch_up:
@@ -199,7 +199,7 @@ private:
                        std::string(name_of(request.kind)) + ": writes to a shard must go through its leader");
     }
 
-    static Leader leader_of(const Message& request) noexcept { return {request.number, request.hinted_for}; }
+    static Leader leader_of(const Message& request) noexcept { return {request.term, request.leader}; }
 
     static Result<Position> decode_position(const Message& request) {
         coding::Reader reader(request.context);
@@ -233,7 +233,7 @@ private:
     // A request that names a term comes from a read. It asks whether the term is still valid and how far this node's
     // writes are durable: so the read does not wait for the sync of a write that it does not return.
     Result<void> report_status(Group& group, const Message& request, Message& reply, ReplySink& sink) {
-        if (request.number != 0 && syncs_every_write()) {
+        if (request.term != 0 && syncs_every_write()) {
             KVILT_TRY_ASSIGN(synced, group.synced_status());
             if (synced) {
                 send_status(*synced, reply, sink);
@@ -263,14 +263,14 @@ private:
         std::string cells;
         bool more = false;
         const auto read_page = [&]() -> Result<void> {
-            KVILT_TRY_ASSIGN(
-                follows, replica_store_.read_page(request.shard, request.key, request.reverse, request.number, cells));
+            KVILT_TRY_ASSIGN(follows, replica_store_.read_page(request.shard, request.key, request.reverse,
+                                                               request.page_bytes, cells));
             more = follows;
             return {};
         };
         KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_page));
         reply.payload = cells;
-        reply.number = more;
+        reply.has_more = more;
         return answer(group, status, request, reply, sink);
     }
 
@@ -292,7 +292,7 @@ private:
 
     template <class Read>
     Result<GroupStatus> read_in_one_term(Group& group, const Message& request, Read read) {
-        const bool of_leader = request.hinted_for == coordinator_.self();
+        const bool of_leader = request.leader == coordinator_.self();
         const std::uint64_t term = group.leading_term();
         const auto not_now = [&]() -> Result<GroupStatus> {
             KVILT_TRY_ASSIGN(status, group.status());
@@ -325,7 +325,7 @@ private:
         if (!reader.done() || !request.cell || !C::well_formed(*request.cell))
             return failure(Errc::corruption, "follow", "the message is malformed");
         const Position at = C::position(*request.cell);
-        if (at.term != request.number)
+        if (at.term != request.term)
             return failure(Errc::corruption, "follow", "the write belongs to a different term");
         return answer(group, group.replicate(leader_of(request), before, at, request.shard, request.key, *request.cell),
                       request, reply, sink);
@@ -337,13 +337,13 @@ private:
         std::string text;
         Result<GroupStatus> status;
         if (request.payload.empty()) {
-            status = group.missing_writes(request.number, *follower, text);
+            status = group.missing_writes(request.term, *follower, text);
         } else {
             coding::Reader reader(request.payload);
             const Cursor from = Cursor::read(reader);
             if (!reader.done()) return failure(Errc::corruption, "catch up", "a cursor is malformed");
-            status = group.page(request.number, follower->position, from,
-                                coordinator_.replication().catch_up_page_bytes, text);
+            status = group.page(request.term, follower->position, from, coordinator_.replication().catch_up_page_bytes,
+                                text);
         }
         reply.payload = text;
         return answer(group, status, request, reply, sink);

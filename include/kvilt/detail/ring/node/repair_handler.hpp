@@ -74,7 +74,7 @@ private:
             if (shard >= coordinator_.placement().shards()) return malformed_message();
         KVILT_TRY_ASSIGN(text,
                          request.kind == MessageKind::digests
-                             ? comparer_.digests(common, request.number, request.payload)
+                             ? comparer_.digests(common, request.tree_level, request.payload)
                              : comparer_.key_digests(common, payload::decode_numbers<std::uint32_t>(request.payload)));
         reply.payload = text;
         sink.reply(reply);
@@ -136,7 +136,7 @@ private:
                 }
             if (!ReplicaStore<P>::can_forget(cell)) return true;
             payload::append_key_digest(key_digests, request.shard, key, digest_of(cell));
-            reply.number = std::max(reply.number, C::time(cell));
+            reply.latest_time = std::max(reply.latest_time, C::time(cell));
             return true;
         }));
         if constexpr (has_deadlines<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
@@ -175,13 +175,13 @@ private:
     // Otherwise a new write would lose to a tombstone on replicas that still have it, and win on the others.
     Result<void> fence(const Message& request, Message& reply, ReplySink& sink) {
         // A purge names times. Its fence must be new here: requests from before it may have the number of a former one.
-        if (!request.context.empty() && request.number <= metadata_.fence_epoch())
+        if (!request.context.empty() && request.new_fence_epoch <= metadata_.fence_epoch())
             return failure(Errc::unavailable, "fence", "a concurrent fence took precedence: try again");
         KVILT_TRY(adopt_times(request));
-        KVILT_TRY(metadata_.set_fence_epoch(request.number));
-        coordinator_.learn_fence_epoch(request.number);
+        KVILT_TRY(metadata_.set_fence_epoch(request.new_fence_epoch));
+        coordinator_.learn_fence_epoch(request.new_fence_epoch);
         const std::string time = coordinator_.encode_latest_time();
-        reply.number = hints_.count();
+        reply.has_hints = hints_.count() != 0;
         reply.context = time; // later than what was purged before
         sink.reply(reply);
         return {};
@@ -190,7 +190,7 @@ private:
     Result<void> forget(const Message& request) {
         Result<void> result;
         payload::for_each_key_digest(request.payload, [&](const payload::KeyDigest& of) {
-            if (result) result = replica_store_.forget(of.shard, of.key, of.digest, request.number);
+            if (result) result = replica_store_.forget(of.shard, of.key, of.digest, request.new_fence_epoch);
         });
         return result;
     }

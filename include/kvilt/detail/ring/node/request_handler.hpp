@@ -56,7 +56,7 @@ public:
         reply.error = error.code;
         reply.cell.reset();
         reply.payload = why;
-        reply.number = metadata_.fence_epoch(); // see Coordinator::learn_from
+        reply.fence_epoch = metadata_.fence_epoch(); // see Coordinator::learn_from
         reply.context = time;
         sink.reply(reply);
     }
@@ -182,9 +182,9 @@ private:
         if (lacks_data(request)) [[unlikely]]
             return still_receives();
         std::string cells;
-        KVILT_TRY_ASSIGN(more,
-                         replica_store_.read_page(request.shard, request.key, request.reverse, request.number, cells));
-        if (more) reply.number = 1;
+        KVILT_TRY_ASSIGN(
+            more, replica_store_.read_page(request.shard, request.key, request.reverse, request.page_bytes, cells));
+        reply.has_more = more;
         if (request.sync) KVILT_TRY(replica_store_.sync_before_read());
         reply.payload = cells;
         sink.reply(reply);
@@ -202,8 +202,8 @@ private:
         const auto again = std::pair(request.from, request.operation);
         if constexpr (!Members::has_table)
             return failure(Errc::invalid_argument, "serve", "this ring has fixed membership");
-        if (request.number <= metadata_.fence_epoch() &&
-            !(request.number == metadata_.fence_epoch() && again == members_changed_by_))
+        if (request.new_fence_epoch <= metadata_.fence_epoch() &&
+            !(request.new_fence_epoch == metadata_.fence_epoch() && again == members_changed_by_))
             return failure(Errc::unavailable, "change members",
                            "a concurrent membership change or fence took precedence: try again");
         KVILT_TRY(repair_.adopt_times(request));
@@ -211,18 +211,18 @@ private:
         if constexpr (Members::has_table) {
             if (request.kind == MessageKind::adopt_members) {
                 const auto table = MemberTable::read(request.payload);
-                if (!table || table->version != request.number) return malformed_message();
-                if (request.number != metadata_.fence_epoch())
+                if (!table || table->version != request.new_fence_epoch) return malformed_message();
+                if (request.new_fence_epoch != metadata_.fence_epoch())
                     KVILT_TRY(members_.adopt(*table, coordinator_.wall_us()));
             } else {
-                KVILT_TRY(metadata_.set_fence_epoch(request.number));
+                KVILT_TRY(metadata_.set_fence_epoch(request.new_fence_epoch));
                 text = members_.table_text();
-                reply.number = members_.received_version();
-                if (hints_.count() != 0) reply.hinted_for = coordinator_.self();
+                reply.received_version = members_.received_version();
+                reply.has_hints = hints_.count() != 0;
             }
         }
         members_changed_by_ = again;
-        coordinator_.learn_fence_epoch(request.number);
+        coordinator_.learn_fence_epoch(request.new_fence_epoch);
         const std::string time = coordinator_.encode_latest_time();
         reply.payload = text;
         reply.context = time;

@@ -139,9 +139,9 @@ protected:
 
 private:
     void learn_from_refusal(const Message& reply) {
-        if (*reply.error != Errc::unavailable || reply.number <= fence_epoch()) return;
+        if (*reply.error != Errc::unavailable || reply.fence_epoch <= fence_epoch()) return;
         adopt_times(reply.context);
-        learn_fence_epoch(reply.number);
+        learn_fence_epoch(reply.fence_epoch);
     }
 
     NodeId self_;

@@ -20,7 +20,7 @@ struct PageRequest {
     ShardId shard = 0;
     std::string from{}; // the first key of the page; in reverse the key after the first one, and empty for the end
     bool reverse = false;
-    std::size_t bytes = 64 * 1024;
+    std::uint32_t bytes = 64 * 1024;
     ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
@@ -70,7 +70,7 @@ public:
         if (done() || replicas_.record_reply(message.from, !message.error) == nullptr || message.error) return;
         if constexpr (has_deadlines<C>)
             if (tells_tombstones_) return conclude_tombstones();
-        replies_.push_back({std::string(message.payload), message.number != 0});
+        replies_.push_back({std::string(message.payload), message.has_more});
         if (replicas_.counted(replies_.size()) != needed_) return;
         if constexpr (has_deadlines<C>)
             if (tell_tombstones()) return;
@@ -123,8 +123,8 @@ private:
                          .placement_version = placement_version_,
                          .fence_epoch = fence_epoch_,
                          .operation = tag(0),
-                         .number = request_.bytes,
                          .shard = request_.shard,
+                         .page_bytes = request_.bytes,
                          .reverse = request_.reverse,
                          .sync = syncs_, // makes what is returned durable
                          .key = request_.from};

@@ -33,7 +33,7 @@ private:
         if (node_ >= this->coordinator().placement().nodes())
             this->finish();
         else
-            this->ask(NodeId{node_}, {.kind = MessageKind::fence, .number = new_fence_epoch()});
+            this->ask(NodeId{node_}, {.kind = MessageKind::fence, .new_fence_epoch = new_fence_epoch()});
         return {};
     }
 

@@ -49,7 +49,8 @@ private:
                 if (must_know(table_, NodeId{node}) && !contains(asked_, NodeId{node})) {
                     asking_ = NodeId{node};
                     times_ = this->coordinator().encode_latest_time();
-                    this->ask(asking_, {.kind = MessageKind::read_members, .number = number_, .context = times_});
+                    this->ask(asking_,
+                              {.kind = MessageKind::read_members, .new_fence_epoch = number_, .context = times_});
                     return {};
                 }
             KVILT_TRY(make_next_table());
@@ -61,8 +62,10 @@ private:
             return {};
         }
         times_ = this->coordinator().encode_latest_time();
-        this->ask(asking_,
-                  {.kind = MessageKind::adopt_members, .number = table_.version, .context = times_, .payload = text_});
+        this->ask(asking_, {.kind = MessageKind::adopt_members,
+                            .new_fence_epoch = table_.version,
+                            .context = times_,
+                            .payload = text_});
         return {};
     }
 
@@ -76,8 +79,8 @@ private:
         }
         asked_.push_back(asking_);
         received_.resize(std::max<std::size_t>(received_.size(), asking_.number + 1));
-        received_[asking_.number] = reply.number;
-        if (reply.hinted_for != no_node) with_hints_.push_back(asking_);
+        received_[asking_.number] = reply.received_version;
+        if (reply.has_hints) with_hints_.push_back(asking_);
         std::uint64_t version = 0;
         if (!reply.payload.empty()) {
             auto table = MemberTable::read(reply.payload);

@@ -55,13 +55,14 @@ private:
                 begin_to_forget();
             else
                 this->ask(NodeId{node_},
-                          {.kind = MessageKind::fence, .number = this->fence_epoch() + 1, .context = times_});
+                          {.kind = MessageKind::fence, .new_fence_epoch = this->fence_epoch() + 1, .context = times_});
             break;
         case Phase::forget: {
             const auto& [shard, key_digests] = confirmed_[shard_];
-            this->ask(
-                placement.replicas(shard)[home_],
-                {.kind = MessageKind::drop_tombstones, .number = entered_, .shard = shard, .payload = key_digests});
+            this->ask(placement.replicas(shard)[home_], {.kind = MessageKind::drop_tombstones,
+                                                         .new_fence_epoch = entered_,
+                                                         .shard = shard,
+                                                         .payload = key_digests});
             break;
         }
         }
@@ -72,7 +73,7 @@ private:
         switch (phase_) {
         case Phase::list:
             key_digests_ = reply.payload;
-            time_ = std::max(time_, reply.number);
+            time_ = std::max(time_, reply.latest_time);
             home_ = 0;
             phase_ = Phase::confirm;
             if (key_digests_.empty()) next_shard();
@@ -84,7 +85,7 @@ private:
             next_shard();
             break;
         case Phase::fence:
-            if (reply.number != 0)
+            if (reply.has_hints)
                 return failure(Errc::unavailable, "purge tombstones",
                                "node " + std::to_string(node_) + " has hints that must be delivered first");
             ++node_;

@@ -93,7 +93,7 @@ private:
         KVILT_TRY_ASSIGN(digests, comparer_.digests(leg_.shards, level_, nodes));
         digests_ = payload::decode_numbers<std::uint64_t>(digests);
         this->ask(leg_.peer,
-                  {.kind = MessageKind::digests, .number = level_, .context = named_shards_, .payload = nodes});
+                  {.kind = MessageKind::digests, .tree_level = level_, .context = named_shards_, .payload = nodes});
         return {};
     }
 
@@ -227,7 +227,7 @@ private:
     std::string named_shards_{};    // of the present leg, encoded; empty: all that both nodes have
     std::uint64_t moves_version_ = 0;
     Phase phase_ = Phase::compare;
-    std::uint64_t level_ = 0;
+    std::uint8_t level_ = 0;
     std::vector<std::uint32_t> nodes_{};   // tree nodes of `level_` to compare
     std::vector<std::uint64_t> digests_{}; // of this node, for each of them
     std::vector<std::uint32_t> leaves_{};  // whose digests differ

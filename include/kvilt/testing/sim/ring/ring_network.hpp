@@ -96,7 +96,8 @@ private:
         const std::uint64_t cell =
             message.cell ? checksum64(message.cell->value, checksum64(message.cell->stamp, 1)) : 0;
         hash_.add(links_.queue().now_us(), static_cast<std::uint64_t>(message.kind),
-                  {message.from.number, message.to.number, message.operation, message.fence_epoch, message.number,
+                  {message.from.number, message.to.number, message.operation, message.fence_epoch, message.term,
+                   message.new_fence_epoch, message.received_version, message.latest_time,
                    static_cast<std::uint64_t>(message.error.value_or(Errc{})), cell,
                    checksum64(message.payload, checksum64(message.context, 1))},
                   message.key);
