@@ -37,6 +37,12 @@ public:
     /// Registers `task` and returns the worker that controls it. The task does not run until the worker is woken or a
     /// tick is due.
     virtual std::unique_ptr<Worker> start(std::function<void()> task) = 0;
+
+    /// Returns whether every worker runs by itself, in real time, regardless of what other workers are doing.
+    ///
+    /// Only then does an on-disk ring with `threads::Many` isolate slow disks, for which it also starts threads of its
+    /// own; see replication::SlowDiskOptions. The default is false.
+    virtual bool dedicates_threads() const noexcept { return false; }
 };
 
 } // namespace kvilt

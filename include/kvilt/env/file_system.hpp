@@ -80,6 +80,13 @@ public:
     /// @return The number of bytes read, which is less than `count` only at the end of the file.
     /// @retval Errc::io The read failed.
     virtual Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const = 0;
+    /// Like read_at(), but stops at the first byte that is not in memory, and never waits for the device.
+    ///
+    /// @return The number of bytes read. An implementation that cannot tell returns 0, as the default does.
+    virtual std::size_t read_cached_at([[maybe_unused]] std::uint64_t offset, [[maybe_unused]] char* to,
+                                       [[maybe_unused]] std::size_t count) const noexcept {
+        return 0;
+    }
     /// Writes all of `bytes` at `offset`, extending the file if necessary. The data is not durable until sync().
     ///
     /// @retval Errc::full The disk is full or the quota is exhausted. Some of the bytes may have been written.

@@ -136,13 +136,19 @@ struct Message {
     Kind write_kind = Kind::put;   ///< Whether an `update` is a put or a deletion.
     bool reverse = false;          ///< Whether `read_page` scans in descending key order.
     bool sync = false;             ///< Whether the write must be durable before the receiver replies.
-    bool has_more = false;         ///< Whether more cells follow the page in a reply.
-    bool has_hints = false;        ///< Whether the replying node stores hints.
-    std::optional<Errc> error{};   ///< Set in a reply if the request failed.
-    Bytes key{};                   ///< The key that the request applies to.
-    std::optional<Cell> cell{};    ///< The version of the key that is being written or returned.
-    Bytes context{};               ///< Encoded metadata whose meaning depends on `kind`.
-    Bytes payload{};               ///< Encoded data whose meaning depends on `kind`.
+    /// In a request, allows the receiver to reply before it has synced the write. In a reply, says that it has done so.
+    bool sync_deferred = false;
+    /// Asks the receiver to reply `is_busy` rather than wait for its disk, because another node can take the request.
+    bool only_if_ready = false;
+    /// Set in an error reply if the receiver did not execute the request because it is overloaded.
+    bool is_busy = false;
+    bool has_more = false;       ///< Whether more cells follow the page in a reply.
+    bool has_hints = false;      ///< Whether the replying node stores hints.
+    std::optional<Errc> error{}; ///< Set in a reply if the request failed.
+    Bytes key{};                 ///< The key that the request applies to.
+    std::optional<Cell> cell{};  ///< The version of the key that is being written or returned.
+    Bytes context{};             ///< Encoded metadata whose meaning depends on `kind`.
+    Bytes payload{};             ///< Encoded data whose meaning depends on `kind`.
 
     /// Estimates the size of the message on the wire, in bytes.
     std::size_t bytes() const noexcept {
@@ -161,6 +167,15 @@ inline Message reply_to(const Message& request) noexcept {
             .operation = request.operation,
             .shard = request.shard,
             .key = request.key};
+}
+
+/// Returns the reply of a node that is too busy to execute `request`.
+inline Message busy_reply_to(const Message& request) noexcept {
+    Message reply = reply_to(request);
+    reply.is_busy = true;
+    reply.error = Errc::unavailable;
+    reply.payload = "the node is waiting for its disk";
+    return reply;
 }
 
 /// A callback that receives the reply to a request.

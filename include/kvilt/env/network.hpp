@@ -41,6 +41,10 @@ public:
     /// @return false if the network knows that no reply will arrive.
     virtual bool send(const Message& request, ReplySink& sink) = 0;
 
+    /// Returns whether requests to several nodes can be in progress at the same time. Writes then let all replicas sync
+    /// concurrently, which takes an additional message. The default is false.
+    virtual bool is_concurrent() const { return false; }
+
     /// Returns whether a message from `from` would reach `to`, as far as the network knows. The answer is only a
     /// routing hint; correctness never depends on it.
     virtual bool reachable(NodeId from, NodeId to) const = 0;

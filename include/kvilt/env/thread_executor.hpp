@@ -14,6 +14,14 @@
 
 namespace kvilt {
 
+/// @cond
+namespace detail {
+// Blocks all signals on the new thread, so that they are delivered to the program's own threads. Throws
+// std::system_error if the thread cannot be created.
+KVILT_DECL std::thread start_thread(std::function<void()> run);
+} // namespace detail
+/// @endcond
+
 /// A Worker that runs its task on a dedicated thread, with all signals blocked.
 ///
 /// The task must not destroy its own worker. An exception thrown by the task is ignored, and the next wake() runs the
@@ -31,7 +39,6 @@ public:
     KVILT_DECL void tick_every(Duration interval) override;
 
 private:
-    // Blocks all signals on the new thread, so that they are delivered to the program's own threads.
     KVILT_DECL std::thread start();
 
     KVILT_DECL void run();
@@ -53,6 +60,7 @@ private:
 class ThreadExecutor final : public Executor {
 public:
     KVILT_DECL std::unique_ptr<Worker> start(std::function<void()> task) override;
+    bool dedicates_threads() const noexcept override { return true; }
 };
 
 } // namespace kvilt

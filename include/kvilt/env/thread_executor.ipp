@@ -33,7 +33,7 @@ KVILT_DECL void ThreadWorker::tick_every(Duration interval) {
     changed_.notify_one();
 }
 
-KVILT_DECL std::thread ThreadWorker::start() {
+KVILT_DECL std::thread detail::start_thread(std::function<void()> run) {
     sigset_t all;
     sigset_t before;
     sigfillset(&all); // no leading ::, because this is a macro on macOS
@@ -42,7 +42,11 @@ KVILT_DECL std::thread ThreadWorker::start() {
         sigset_t* mask;
         ~Restore() { ::pthread_sigmask(SIG_SETMASK, mask, nullptr); }
     } const restore{&before};
-    return std::thread([this] { run(); });
+    return std::thread(std::move(run));
+}
+
+KVILT_DECL std::thread ThreadWorker::start() {
+    return detail::start_thread([this] { run(); });
 }
 
 KVILT_DECL void ThreadWorker::run() {

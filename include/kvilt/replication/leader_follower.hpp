@@ -41,7 +41,7 @@ struct LeaderFollower {
     static_assert(N >= 2 && N <= 16,
                   "kvilt: LeaderFollower<N, ack> requires 2 to 16 replicas. For a single copy, use replication::None.");
 
-    /// Controls how lagging followers catch up. Set these through the `.replication` field of the store's options.
+    /// Options for leader-based replication. Set them through the `.replication` field of the store's options.
     struct Options {
         /// The number of recent writes that the leader remembers for each replica group. A follower that has missed no
         /// more than this many writes catches up without a full scan. A higher value uses more memory.
@@ -54,6 +54,9 @@ struct LeaderFollower {
         /// The size of each page of a full scan, in bytes. Must be at least 1. Larger pages need fewer round trips, but
         /// more memory.
         std::size_t catch_up_page_bytes = 256_KiB;
+
+        /// Timeouts and limits for slow and hung disks.
+        SlowDiskOptions slow_disks{};
     };
 
     /// This policy fills the replication slot.
@@ -83,9 +86,9 @@ struct LeaderFollower {
     static constexpr bool offers = L != ConsistencyLevel::linearizable || ack != Ack::async;
 
     /// Checks the options.
-    /// @retval Errc::invalid_option `catch_up_page_bytes` is 0.
+    /// @retval Errc::invalid_option `catch_up_page_bytes` is 0, or a timeout in `slow_disks` is not positive.
     static Result<void> validate(const Options& options) {
-        if (options.catch_up_page_bytes != 0) return {};
+        if (options.catch_up_page_bytes != 0) return options.slow_disks.validate();
         return failure(
             Errc::invalid_option, "open",
             "replication::LeaderFollower: catch_up_page_bytes is 0, so no follower could catch up: choose at least 1");

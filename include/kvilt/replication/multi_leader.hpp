@@ -43,6 +43,9 @@ struct MultiLeader {
         /// covers longer outages but uses more space. Hints beyond the limit are rejected, and anti-entropy repairs the
         /// difference later.
         std::size_t hint_bytes_max = 64_MiB;
+
+        /// Timeouts and limits for slow and hung disks.
+        SlowDiskOptions slow_disks{};
     };
 
     /// This policy fills the replication slot.
@@ -72,8 +75,9 @@ struct MultiLeader {
         return level == ConsistencyLevel::quorum || level == ConsistencyLevel::all;
     }
 
-    /// Always succeeds, because there is nothing to check.
-    static Result<void> validate(const Options&) { return {}; }
+    /// Checks the options.
+    /// @retval Errc::invalid_option A timeout in `slow_disks` is not positive.
+    static Result<void> validate(const Options& options) { return options.slow_disks.validate(); }
 
     /// Checks that `nodes` spans exactly `Sites` sites, with at least `N` nodes at each.
     /// @retval Errc::invalid_option A node has no site, a site has too few nodes, the number of sites is wrong, or

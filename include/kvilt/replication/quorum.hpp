@@ -73,6 +73,9 @@ struct Quorum {
         /// covers longer outages but uses more space. Hints beyond the limit are rejected, and anti-entropy repairs the
         /// difference later.
         std::size_t hint_bytes_max = 64_MiB;
+
+        /// Timeouts and limits for slow and hung disks.
+        SlowDiskOptions slow_disks{};
     };
 
     /// This policy fills the replication slot.
@@ -111,8 +114,9 @@ struct Quorum {
     static constexpr bool offers =
         L == ConsistencyLevel::linearizable ? is_linearizable : (L == ConsistencyLevel::two ? N >= 2 : true);
 
-    /// Always succeeds, because there is nothing to check.
-    static Result<void> validate(const Options&) { return {}; }
+    /// Checks the options.
+    /// @retval Errc::invalid_option A timeout in `slow_disks` is not positive.
+    static Result<void> validate(const Options& options) { return options.slow_disks.validate(); }
 
     /// Returns the plan for a write at `level`.
     /// @retval Errc::invalid_argument `level` is not supported; see #offers.

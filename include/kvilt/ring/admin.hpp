@@ -50,6 +50,7 @@ public:
     /// Returns the current status of every node, including nodes that are down, ordered by node number.
     /// @throws Exception With `Errc::closed` if the store has been closed.
     std::vector<NodeStatus> nodes() const {
+        const Impatience impatience(cluster_->nodes().supervisor());
         const Pass pass(cluster_->nodes().gate());
         std::vector<NodeStatus> list;
         for (std::uint32_t node = 0; node < cluster_->placement().nodes(); ++node)
@@ -65,6 +66,32 @@ public:
     std::vector<Problem> health() const {
         const Pass pass(cluster_->nodes().gate());
         return cluster::HealthCheck<Cluster>(*cluster_).run();
+    }
+
+    /// Returns what `observer` believes about every node, including itself, ordered by node number.
+    ///
+    /// In a ring that isolates slow disks, the nodes gossip, so a view follows an event within about a second, and a
+    /// node that is unreachable is `suspect` before it is `dead`. During a network partition, each side has its own
+    /// view. In other rings, a node is `alive` exactly if it is running and its links to the observer are intact.
+    ///
+    /// @retval Errc::invalid_argument The ring has no node `observer`.
+    /// @retval Errc::unavailable The observer is down.
+    /// @retval Errc::closed The store has been closed.
+    OwningResult<std::vector<PeerView>> view(NodeId observer) const {
+        KVILT_TRY(cluster_.check());
+        const Pass pass(cluster_->nodes().gate());
+        KVILT_TRY(check(observer));
+        if (!cluster_->node_slot(observer).is_running())
+            return failure(Errc::unavailable, "show view", "node " + std::to_string(observer.number) + " is down");
+        std::vector<PeerView> peers;
+        for (std::uint32_t number = 0; number < cluster_->placement().nodes(); ++number) {
+            const NodeId node{number};
+            if (!cluster_->known(node)) continue;
+            std::optional<Liveness> heard;
+            if (const auto* const supervisor = cluster_->nodes().supervisor()) heard = supervisor->view(observer, node);
+            peers.push_back({node, heard.value_or(both_live(observer, node) ? Liveness::alive : Liveness::dead)});
+        }
+        return peers;
     }
 
     /// Returns the nodes that hold the replicas of `key`, in order of preference.
@@ -89,15 +116,19 @@ public:
     /// that is already down, to keep it from being restarted. If closing the node fails, it is stopped regardless.
     ///
     /// @retval Errc::invalid_argument The ring has no such node.
-    /// @retval Errc::io A system call failed while closing the node.
+    /// @retval Errc::unavailable An unsynced write to the node is stuck in the kernel. The node keeps running.
+    /// @retval Errc::io A system call failed or timed out while closing the node.
     /// @retval Errc::full The node ran out of space while closing.
     /// @retval Errc::corruption The node's data is damaged.
     /// @retval Errc::read_only The node had stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<void> stop(NodeId node) {
         KVILT_TRY(cluster_.check());
+        const auto impatience = cluster_->before_stopping(node, Cluster::Files::needed);
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(check(node));
+        KVILT_TRY(cluster_->check_stoppable(node));
+        cluster_->nodes().drain();
         const auto reserve = cluster_->opener().use_reserve();
         if (cluster_->node_slot(node).is_running())
             (void)cluster_->begin_generation(node); // if it fails, closing the node reports the error
@@ -110,11 +141,14 @@ public:
     /// with stop(), it may be restarted by maintain().
     ///
     /// @retval Errc::invalid_argument The ring has no such node.
+    /// @retval Errc::unavailable An unsynced write to the node is stuck in the kernel. The node keeps running.
     /// @retval Errc::closed The store has been closed.
     Result<void> crash(NodeId node) {
         KVILT_TRY(cluster_.check());
+        const auto impatience = cluster_->before_stopping(node, Cluster::Files::abandoned);
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(check(node));
+        KVILT_TRY(cluster_->check_stoppable(node));
         (void)cluster_->node_slot(node).detach();
         return {};
     }
@@ -139,6 +173,7 @@ public:
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(check(node));
         cluster_->node_slot(node).change_record([](auto& record) { record.stopped = false; });
+        cluster_->nodes().drain();
         return start_unless_stopped(node);
     }
 
@@ -205,6 +240,28 @@ public:
         cluster_->network().heal_all();
     }
 
+    /// Simulates a slow or hung disk, by adding `delay` to each of the node's calls that reach the device.
+    ///
+    /// Syncs, reads that miss the page cache and changes to the directory are delayed. Buffered writes and page faults
+    /// are not. Pass `kvilt::never` to make the disk hang, and zero to end the drill, which also releases the calls
+    /// that are waiting. The delay outlasts a restart of the node. Compiles only for on-disk rings with
+    /// `threads::Many`.
+    ///
+    /// @retval Errc::invalid_argument The ring has no such node, or its executor does not dedicate threads.
+    /// @retval Errc::closed The store has been closed.
+    Result<void> delay_disk(NodeId node, Duration delay) {
+        static_assert(cluster::isolates_disks<Ring>, "kvilt: delay_disk() requires an on-disk ring with threads::Many. "
+                                                     "Use crash() or cut() to simulate failures in other rings.");
+        KVILT_TRY(cluster_.check());
+        const Pass pass(cluster_->nodes().gate());
+        KVILT_TRY(check(node));
+        if (cluster_->nodes().supervisor() == nullptr)
+            return failure(Errc::invalid_argument, "delay disk", "the store's executor does not dedicate threads");
+        if constexpr (cluster::isolates_disks<Ring>)
+            cluster_->nodes().disks().inject_delay(cluster_->node_slot(node).record().directory, to_us(delay));
+        return {};
+    }
+
     /// Runs a full anti-entropy pass over all running nodes.
     ///
     /// The pass delivers hints, reconciles every pair of nodes, and rebuilds nodes that turn out to be damaged. If all
@@ -222,6 +279,8 @@ public:
     OwningResult<RepairReport> repair() {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
+        KVILT_TRY(cluster_->check_none_congested());
+        cluster_->nodes().drain();
         RepairReport report;
         cluster::DirtyReplicas dirty(*cluster_);
         const std::uint32_t nodes = static_cast<std::uint32_t>(cluster_->placement().nodes());
@@ -252,7 +311,7 @@ public:
     /// problems that remain.
     ///
     /// @throws Exception With `Errc::closed` if the store has been closed.
-    MaintainReport maintain(const MaintainOptions& options = {}) { return maintenance().run(options); }
+    MaintainReport maintain(const MaintainOptions& options = {}) { return cluster_->scheduler().run(options); }
 
     /// Starts a background thread that calls `maintain(options)` every `interval` until the store is closed.
     ///
@@ -263,7 +322,7 @@ public:
     void maintain_every(Duration interval, const MaintainOptions& options = {}) {
         static_assert(Ring::Threads::many && Ring::P::on_disk, "kvilt: maintain_every() requires an on-disk ring with "
                                                                "threads::Many. Call maintain() periodically instead.");
-        maintenance().run_every(interval, options);
+        cluster_->scheduler().run_every(interval, options);
     }
 
     /// Verifies the checksums of all data on every running node, and rebuilds the nodes that are damaged.
@@ -297,6 +356,8 @@ public:
     Result<std::uint64_t> differences() {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
+        KVILT_TRY(cluster_->check_none_congested());
+        cluster_->nodes().drain();
         std::uint64_t differing = 0;
         for (std::uint32_t a = 0; a < cluster_->placement().nodes(); ++a)
             for (std::uint32_t b = a + 1; b < cluster_->placement().nodes(); ++b) {
@@ -458,6 +519,7 @@ public:
 
 private:
     friend class cluster::RepairScheduler<Ring>;
+    using Impatience = cluster::Supervisor::Impatience;
     using Pass = typename Cluster::Gate::Pass; // holding a Pass blocks membership changes
 
     // Checks the `stopped` flag so that maintenance never restarts a node that the operator has just stopped.
@@ -478,13 +540,6 @@ private:
             (void)repair_followers(node, report); // a group without a leader catches up after its next election
         }
         return {};
-    }
-
-    cluster::RepairScheduler<Ring>& maintenance() {
-        const std::lock_guard lock(cluster_->operator_mutex());
-        auto& present = cluster_->upkeep().maintenance;
-        if (present == nullptr) present = std::make_shared<cluster::RepairScheduler<Ring>>(*cluster_);
-        return *static_cast<cluster::RepairScheduler<Ring>*>(present.get());
     }
 
     auto changes() const {
@@ -519,8 +574,13 @@ private:
         const auto& placement = cluster_->placement();
         for (ShardId shard = 0; shard < placement.shards(); ++shard) status.shards += placement.is_replica(shard, node);
         auto& node_slot = cluster_->node_slot(node);
+        status.liveness = node_slot.liveness();
+        if (const cluster::IsolatedNode* const isolated = node_slot.isolated()) {
+            status.disk_latency = from_us(isolated->latency_us());
+            status.queued_bytes = isolated->queue().bytes();
+        }
         status.is_up = node_slot.with([&](Member& member) {
-            const Stats stats = member.engine().stats();
+            const Stats stats = node_slot.is_congested() ? Stats() : member.engine().stats();
             status.memtable_keys = stats.memtable_keys;
             status.disk_bytes = stats.disk_bytes();
             status.memory_bytes = stats.memory_bytes();

@@ -39,6 +39,7 @@ enum class ProblemKind : std::uint8_t {
     node_outdated,    ///< The node missed a membership change and is not serving requests.
     node_full,        ///< The node's disk is full.
     node_incomplete,  ///< An interrupted membership change left the node without the data for some of its shards.
+    node_slow,        ///< The node's disk is much slower than the others, or hung. Problem::text gives its latency.
 };
 
 /// One problem reported by ClusterAdmin::health().

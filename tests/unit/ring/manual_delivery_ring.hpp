@@ -3,6 +3,7 @@
 
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/detail/ring/member.hpp>
+#include <kvilt/detail/ring/protocol/owned_message.hpp>
 #include <kvilt/detail/ring/repair/fence_operation.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
@@ -10,7 +11,6 @@
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/table/none.hpp>
 #include <kvilt/testing/memory_world.hpp>
-#include <kvilt/testing/sim/owned_message.hpp>
 
 #include <deque>
 #include <memory>
@@ -25,7 +25,7 @@ using namespace kvilt;
 using EnginePolicies = engine::EnginePolicies<memtable::Art<>, log::Written, table::None, conflict::LastWriteWins<>>;
 using Ring = cluster::RingParts<EnginePolicies, partition::Ring<1>, replication::Quorum<3, 2, 2>>;
 using Member = cluster::Member<Ring>;
-using HeldMessage = std::unique_ptr<sim::OwnedMessage>;
+using HeldMessage = std::unique_ptr<cluster::OwnedMessage>;
 
 class ManualDeliveryRing final : public Network, public ReplySink {
 public:
@@ -70,7 +70,9 @@ public:
     }
 
     // Delivers a request. Its reply then waits in the network.
-    void deliver(const sim::OwnedMessage& held) { members_[held.message().to.number]->receive(held.message(), *this); }
+    void deliver(const cluster::OwnedMessage& held) {
+        members_[held.message().to.number]->receive(held.message(), *this);
+    }
 
     // Starts `operation` and delivers all messages, including its replies, until none is left.
     void finish(cluster::Operation& operation) {
@@ -81,7 +83,7 @@ public:
             deliver_to(operation, *held);
         }
     }
-    void deliver_to(cluster::Operation& operation, const sim::OwnedMessage& held) {
+    void deliver_to(cluster::Operation& operation, const cluster::OwnedMessage& held) {
         const Message& message = held.message();
         if (message.kind != MessageKind::reply) return deliver(held);
         if (cluster::Operation::number_of(message) == operation.number() && !operation.done()) operation.reply(message);
@@ -98,11 +100,13 @@ public:
     }
 
     bool send(const Message& request, ReplySink&) override {
-        in_flight_.push_back(std::make_unique<sim::OwnedMessage>(request));
+        in_flight_.push_back(std::make_unique<cluster::OwnedMessage>(request));
         return true;
     }
     bool reachable(NodeId, NodeId) const override { return true; }
-    void reply(const Message& message) override { in_flight_.push_back(std::make_unique<sim::OwnedMessage>(message)); }
+    void reply(const Message& message) override {
+        in_flight_.push_back(std::make_unique<cluster::OwnedMessage>(message));
+    }
 
 private:
     Result<void> write(const cluster::WriteRequest& request, std::uint32_t via) {

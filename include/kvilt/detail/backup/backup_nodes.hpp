@@ -46,6 +46,7 @@ public:
     using Engine = typename Cluster::Engine;
 
     explicit OpenNodes(Cluster& cluster) {
+        cluster.nodes().drain();
         for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
             if (!cluster.known(NodeId{number})) continue;
             auto& node_slot = cluster.node_slot(NodeId{number});

@@ -307,6 +307,7 @@ public:
         requires P::durable
     {
         const auto entered = state_->exclusive_use.enter();
+        if (State<P>::must_not_wait() && state_->log->synced() < state_->log->end()) return detail::would_wait();
         KVILT_TRY(sync_to(state_->log->end()));
         return state_->check_present();
     }
@@ -492,6 +493,7 @@ public:
     {
         const auto done = [&] { return state_->log->synced() >= end; };
         if (done()) return {};
+        if constexpr (P::Threads::many) detail::SyncObserver::notify();
         [[maybe_unused]] const Stall<P> stall(*state_, StallCause::sync);
         if (!state_->syncer.lock_unless(done)) return {};
         const std::lock_guard lock(state_->syncer, std::adopt_lock);
@@ -590,7 +592,7 @@ public:
         KVILT_TRY(check_sync(options));
         for (;;) {
             {
-                state_->writer.lock_with_backoff();
+                if (!state_->writer.lock_with_backoff()) return detail::would_wait();
                 detail::UniqueLock lock(state_->writer, std::adopt_lock);
                 KVILT_TRY_ASSIGN(ready, prepare());
                 if (ready) {
@@ -606,6 +608,7 @@ public:
                     return {};
                 }
             }
+            if (State<P>::must_not_wait()) return detail::would_wait();
             KVILT_TRY(maintenance_.wait_for_room());
         }
     }

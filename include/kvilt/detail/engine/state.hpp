@@ -230,6 +230,12 @@ struct State {
         return {};
     }
 
+    // Whether the calling thread must fail with would_wait() rather than wait for the device; see no_wait.hpp.
+    static bool must_not_wait() noexcept {
+        if constexpr (P::Threads::many && P::on_disk) return detail::NoWait::is_active();
+        return false;
+    }
+
     // Updates live_bytes after `record` has replaced `old` as the newest version of its key. `old` is null for a new
     // key.
     void count_live_bytes(const LogRecord& record, const LogRecord* old) noexcept KVILT_REQUIRES(writer_lock) {

@@ -40,6 +40,10 @@ public:
         return false;
     }
 
+    // Call this before the first message, if the endpoints queue the requests that would wait.
+    void set_concurrent() noexcept { is_concurrent_ = true; }
+    bool is_concurrent() const override { return is_concurrent_; }
+
     bool reachable(NodeId from, NodeId to) const override {
         return !cut_[link_index(from, to)].load(std::memory_order_relaxed);
     }
@@ -72,6 +76,7 @@ private:
     }
 
     std::vector<Endpoint*> endpoints_;
+    bool is_concurrent_ = false;
     std::unique_ptr<std::atomic<bool>[]> cut_;
     std::atomic<std::size_t> cuts_{0}; // the number of links currently cut
 };

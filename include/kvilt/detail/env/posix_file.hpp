@@ -9,6 +9,7 @@
 #include <limits>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 namespace kvilt::detail {
@@ -56,6 +57,8 @@ public:
         : descriptor_(std::move(descriptor)), path_(std::move(path)) {}
 
     KVILT_DECL Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const override;
+
+    KVILT_DECL std::size_t read_cached_at(std::uint64_t offset, char* to, std::size_t count) const noexcept override;
 
     KVILT_DECL Result<void> write_at(std::uint64_t offset, Bytes bytes) override;
 

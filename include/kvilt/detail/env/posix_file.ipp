@@ -34,6 +34,16 @@ KVILT_DECL Result<std::size_t> PosixFile::read_at(std::uint64_t offset, char* to
     return done;
 }
 
+KVILT_DECL std::size_t PosixFile::read_cached_at([[maybe_unused]] std::uint64_t offset, [[maybe_unused]] char* to,
+                                                 [[maybe_unused]] std::size_t count) const noexcept {
+#ifdef RWF_NOWAIT
+    const iovec buffer{to, count};
+    if (const ssize_t got = ::preadv2(fd(), &buffer, 1, static_cast<off_t>(offset), RWF_NOWAIT); got > 0)
+        return static_cast<std::size_t>(got);
+#endif
+    return 0;
+}
+
 KVILT_DECL Result<void> PosixFile::write_at(std::uint64_t offset, Bytes bytes) {
     while (!bytes.empty()) {
         if (!detail::within_file_size_limit(offset + 1)) return failed("write", EFBIG);

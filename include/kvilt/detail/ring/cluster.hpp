@@ -22,6 +22,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -34,6 +35,8 @@ namespace kvilt::cluster {
 
 template <class Ring>
 class MemberChanges;
+template <class Ring>
+class RepairScheduler;
 
 // The next table of members, and what it contains.
 struct ChangedMembers {
@@ -78,6 +81,7 @@ public:
         const auto reserve = opening.use_reserve();
         KVILT_TRY(opening.open_directory(options.partition));
         auto cluster = std::unique_ptr<Cluster>(new Cluster(std::move(options), std::move(opening)));
+        KVILT_TRY(cluster->isolate_disks());
         KVILT_TRY(cluster->opening_.begin(cluster->nodes_.placement()));
         cluster->nodes_.grow(cluster->placement().nodes());
         KVILT_TRY(cluster->begin());
@@ -93,16 +97,24 @@ public:
                 cluster->opening_.set_all_written();
                 KVILT_TRY(cluster->begin_generation());
             }
+        if constexpr (isolates_disks<Ring>)
+            if (cluster->nodes_.supervisor() != nullptr) cluster->scheduler().start_healing();
         return cluster;
     }
 
     // Without close(), this takes no longer than one write to each node. A node that cannot record its end is compared
     // with the others after the next start.
     ~Cluster() {
+        std::list<Supervisor::Impatience> impatience;
+        KVILT_TRY_BLOCK {
+            impatience = before_stopping_all();
+            nodes_.drain();
+        }
+        KVILT_CATCH(...) {}
         upkeep_.end();
         for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
             const std::unique_ptr<Node> member = node_slot(NodeId{node}).detach();
-            if (member == nullptr) continue;
+            if (member == nullptr || node_slot(NodeId{node}).lacks_dropped_writes()) continue;
             KVILT_TRY_BLOCK { (void)member->metadata().mark_ended(*environment_.clock); }
             KVILT_CATCH(...) {}
         }
@@ -235,7 +247,8 @@ public:
             nodes_.template prefetch<Ring::Replication::replication_factor>(shard, request.key,
                                                                             engine::LookupPurpose::write);
             typename Ring::Write operation(coordinator, request, shard);
-            if (const auto& done = operation.run(); !done) return std::unexpected(done.error());
+            if (const auto& done = nodes_.run(operation, ClientRequest::Kind::write); !done)
+                return std::unexpected(done.error());
             load_meter_.count(operation.number(), shard, request.key, request.value.size());
             if constexpr (prunes<C>) must_prune = operation.cell() && has_long_stamp<C>(*operation.cell());
             see(operation.cell());
@@ -277,7 +290,8 @@ public:
             if constexpr (!Ring::has_leader && sites_of<typename Ring::Replication> == 1)
                 nodes_.template prefetch<Ring::Replication::reads>(shard, key, engine::LookupPurpose::read);
             typename Ring::Read operation(coordinator, key, level, shard);
-            if (const auto& done = operation.run(); !done) return std::unexpected(done.error());
+            if (const auto& done = nodes_.run(operation, ClientRequest::Kind::read); !done)
+                return std::unexpected(done.error());
             load_meter_.count(operation.number(), shard, key, operation.cell() ? operation.cell()->value.size() : 0);
             pass.end(); // `use` may call the store
             if constexpr (std::is_void_v<Used>) {
@@ -335,24 +349,33 @@ public:
     Stats stats() const {
         Stats sum;
         bool any = false;
-        (void)each_engine([&](auto& engine) -> Result<void> {
+        const Supervisor::Impatience impatience(nodes_.supervisor());
+        (void)nodes_.each([&](NodeId node, Node& member) -> Result<void> {
+            if (is_congested(node)) return {};
             if (std::exchange(any, true))
-                sum.add(engine.stats());
+                sum.add(member.engine().stats());
             else
-                sum = engine.stats();
+                sum = member.engine().stats();
             return {};
         });
         return sum;
     }
 
     Result<void> close() {
+        const auto impatience = before_stopping_all();
+        nodes_.drain();
         upkeep_.end();
         const auto reserve = opening_.use_reserve();
         (void)begin_generation(); // if it fails on a node, closing that node reports the error
         std::vector<std::unique_ptr<Node>> members;
         for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node)
-            if (auto member = node_slot(NodeId{node}).detach()) members.push_back(std::move(member));
-        const auto close_one = [&](std::size_t number) { return members[number]->close(); };
+            members.push_back(node_slot(NodeId{node}).detach());
+        const auto close_one = [&](std::size_t number) -> Result<void> {
+            if (members[number] == nullptr) return {};
+            // Without the record of a clean close, the next run compares the node with the others.
+            const bool is_behind = node_slot(NodeId{static_cast<std::uint32_t>(number)}).lacks_dropped_writes();
+            return is_behind ? members[number]->engine().close() : members[number]->close();
+        };
         for (Result<void>& closed : in_parallel(environment_.executor, members.size(), close_one))
             KVILT_TRY(std::move(closed));
         return {};
@@ -376,6 +399,64 @@ public:
         RingLoad load = load_meter_.load(placement().shards());
         load.time = environment_.clock->monotonic_time();
         return load;
+    }
+
+    // Created on first use, so that programs without maintenance do not compile it.
+    RepairScheduler<Ring>& scheduler() {
+        const std::lock_guard lock(upkeep_.scheduler_mutex);
+        if (upkeep_.maintenance == nullptr) upkeep_.maintenance = std::make_shared<RepairScheduler<Ring>>(*this);
+        return *static_cast<RepairScheduler<Ring>*>(upkeep_.maintenance.get());
+    }
+
+    // ---- slow and hung disks
+
+    bool is_congested(NodeId node) const {
+        if (nodes_.supervisor() == nullptr) return false;
+        const NodeSlot<Ring>* const slot = find_slot(node);
+        return slot != nullptr && slot->is_congested();
+    }
+
+    // Work that makes clients wait while it calls every node must pass this check first. The caller must hold
+    // operator_mutex() or members_mutex.
+    Result<void> check_none_congested(NodeId except = no_node) const {
+        for (std::uint32_t number = 0; number < placement().nodes(); ++number)
+            if (NodeId{number} != except && node_slot(NodeId{number}).is_congested())
+                return failure(
+                    Errc::unavailable, "wait for all nodes",
+                    "node " + std::to_string(number) +
+                        " has a slow or hung disk: wait until it recovers, or replace() or remove() it first");
+        return {};
+    }
+
+    // Bounds the time for which stopping `node` waits for its disk, and for work that holds the operator's lock. If the
+    // node's files are still needed and its disk is not known to be slow, that disk gets the full timeout. Keep the
+    // result until the node has stopped.
+    enum class Files : bool { abandoned, needed };
+    std::list<Supervisor::Impatience> before_stopping(NodeId node, Files files) const {
+        std::list<Supervisor::Impatience> impatience;
+        if constexpr (isolates_disks<Ring>) {
+            if (nodes_.supervisor() == nullptr) return impatience;
+            if (files == Files::abandoned) impatience.emplace_back(nodes_.supervisor());
+            const NodeSlot<Ring>* const slot = find_slot(node);
+            const auto disk = slot != nullptr ? slot->isolated()->current_run().disk : nullptr;
+            if (disk == nullptr) return impatience;
+            std::uint64_t timeout_us = to_us(nodes_.slow_disk_options().disk_timeout);
+            if (files == Files::abandoned || slot->is_congested())
+                timeout_us = std::min(timeout_us, Supervisor::impatient_timeout_us);
+            impatience.emplace_back(nodes_.supervisor(), disk->directory(), timeout_us);
+        }
+        return impatience;
+    }
+
+    // A node cannot be stopped while a client's thread is stuck inside it, which only an unsynced write can be.
+    Result<void> check_stoppable([[maybe_unused]] NodeId node) const {
+        if constexpr (isolates_disks<Ring>)
+            if (node_slot(node).is_congested())
+                if (const auto disk = node_slot(node).isolated()->current_run().disk; disk && disk->has_inline_call())
+                    return failure(Errc::unavailable, "stop node",
+                                   "an unsynced write to node " + std::to_string(node.number) +
+                                       " is stuck in the kernel: try again when it has returned");
+        return {};
     }
 
     // Whether a node that is down could be started.
@@ -451,6 +532,7 @@ public:
     // size of all messages to `bytes`. Errc::unavailable if a node is down or stores hints. The caller must hold
     // operator_mutex().
     Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0}) {
+        KVILT_TRY(check_none_congested());
         std::uint64_t entered = front_->fence_epoch(); // the least fence epoch of all nodes
         for (std::uint32_t node = 0; node < placement().nodes(); ++node) {
             bool ready = !known(NodeId{node});
@@ -575,8 +657,29 @@ private:
           nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)) {}
 
     RingContext<Ring> context() {
-        return {nodes_.placement(), nodes_.network(), environment_,       options_.replication,
-                options_.conflict,  &nodes_,          stamp_clock_.get(), &nodes_.election_locks()};
+        return {nodes_.placement(),   nodes_.network(),         environment_,
+                options_.replication, options_.conflict,        &nodes_,
+                stamp_clock_.get(),   &nodes_.election_locks(), nodes_.lag_observer()};
+    }
+
+    Result<void> isolate_disks() {
+        if constexpr (isolates_disks<Ring>) {
+            if (!environment_.executor->dedicates_threads()) return {};
+            replication::SlowDiskOptions options;
+            if constexpr (requires { options_.replication.slow_disks; }) options = options_.replication.slow_disks;
+            KVILT_TRY_ASSIGN(disks, opening_.isolate_disks(options));
+            nodes_.isolate(std::move(disks), *environment_.executor, options);
+        }
+        return {};
+    }
+
+    std::list<Supervisor::Impatience> before_stopping_all() const {
+        std::list<Supervisor::Impatience> all;
+        if (nodes_.supervisor() == nullptr) return all;
+        const typename Gate::Pass pass(nodes_.gate());
+        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node)
+            all.splice(all.end(), before_stopping(NodeId{node}, Files::needed));
+        return all;
     }
 
     Result<void> begin() {
@@ -602,6 +705,7 @@ private:
         front_->learn_fence_epoch(fence_epoch);
         front_->set_failure_detector(&nodes_);
         front_->set_election_locks(&nodes_.election_locks());
+        front_->set_lag_observer(nodes_.lag_observer());
         return start_all(std::move(engines));
     }
 
@@ -734,6 +838,7 @@ private:
 
     // Calls act() for the engine of each running node, and returns the first error.
     Result<void> each_engine(kvilt::detail::FunctionRef<Result<void>(Engine&)> act) const {
+        nodes_.drain();
         return nodes_.each([&](NodeId, Node& member) { return act(member.engine()); });
     }
 

@@ -157,7 +157,7 @@ private:
             typename Gate::Pass pass(nodes_->gate());
             if (ordered && !find_shard(cursor)) return Page();
             typename Ring::Pages operation(*coordinator_, {cursor.shard, *cursor.from, reverse_, page_bytes_, level_});
-            if (const Result<void>& done = operation.run(); !done) {
+            if (const Result<void>& done = nodes_->run(operation, ClientRequest::Kind::read); !done) {
                 pass.end();
                 if (done.error() != Errc::unavailable || !attempts.again()) return std::unexpected(done.error());
                 continue;

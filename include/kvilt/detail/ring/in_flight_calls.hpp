@@ -10,6 +10,14 @@
 
 namespace kvilt::cluster {
 
+// Calls usually leave within microseconds, but one that waits for a slow disk must not cost a busy CPU.
+inline void pause_between_polls(unsigned& polls) {
+    if (polls < 1'000)
+        ++polls, std::this_thread::yield();
+    else
+        std::this_thread::sleep_for(std::chrono::microseconds(200));
+}
+
 // Closed at first. open() and close() are for one thread at a time, and must not be called from inside. A thread may be
 // inside more than once.
 template <ThreadsTag Threads>
@@ -45,7 +53,7 @@ public:
     void close() noexcept {
         closed_.store(true);
         if constexpr (Threads::many)
-            while (pins_.oldest(none) != none) std::this_thread::yield();
+            for (unsigned polls = 0; pins_.oldest(none) != none;) pause_between_polls(polls);
     }
 
 private:

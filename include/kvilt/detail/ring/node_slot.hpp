@@ -3,15 +3,22 @@
 
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/in_flight_calls.hpp>
+#include <kvilt/detail/ring/isolation/isolated_file_system.hpp>
+#include <kvilt/detail/ring/isolation/isolated_node.hpp>
 #include <kvilt/detail/ring/member.hpp>
 #include <kvilt/detail/ring/open/node_record.hpp>
 
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 
 namespace kvilt::cluster {
+
+// Whether the ring keeps a slow disk from delaying requests, provided that its executor dedicates threads.
+template <class Ring>
+inline constexpr bool isolates_disks = Ring::Threads::many && Ring::P::on_disk;
 
 // The part of a NodeSlot that does not depend on the type of the node.
 template <ThreadsTag Threads>
@@ -28,10 +35,12 @@ public:
     // For any thread.
     NodeRecord record() const {
         const std::lock_guard lock(record_mutex_);
+        count_missed_writes();
         return record_;
     }
     void change_record(kvilt::detail::FunctionRef<void(NodeRecord&)> change) {
         const std::lock_guard lock(record_mutex_);
+        count_missed_writes();
         change(record_);
     }
     // How long a node that is down has been down.
@@ -52,7 +61,29 @@ public:
 
     bool is_running() const noexcept { return in_flight_.is_open(); }
 
+    // Null unless the ring isolates its disks.
+    IsolatedNode* isolated() const noexcept { return Threads::many ? isolated_ : nullptr; }
+
+    [[gnu::always_inline]] Liveness liveness() const noexcept {
+        if (!is_running()) return Liveness::dead;
+        return isolated() != nullptr && isolated()->is_suspect() ? Liveness::suspect : Liveness::alive;
+    }
+    // Whether a call into the running node would probably wait for long, or fail because its disk has been fenced.
+    bool is_congested() const {
+        if constexpr (Threads::many)
+            return isolated_ != nullptr && (isolated_->is_congested() || isolated_->is_fenced());
+        return false;
+    }
+    // Whether the node lacks writes that its queue has dropped, and has not been compared with the others since.
+    bool lacks_dropped_writes() const {
+        if (isolated() == nullptr) return false;
+        const NodeRecord now = record();
+        return isolated()->missed_writes() != 0 && now.doubts != now.settled_doubts;
+    }
+
 protected:
+    void set_isolated(IsolatedNode& isolated) noexcept { isolated_ = &isolated; }
+
     // Begins the record of a new run. An empty `directory` keeps the recorded one.
     void record_start(bool is_first_run, bool lost_nothing, const std::string& directory) {
         change_record([&](NodeRecord& record) {
@@ -71,10 +102,18 @@ protected:
     }
 
 private:
+    void count_missed_writes() const noexcept {
+        if (isolated() == nullptr) return;
+        const std::uint64_t missed = isolated()->missed_writes();
+        record_.doubts += missed - std::exchange(counted_misses_, missed);
+    }
+
     InFlightCalls<Threads> in_flight_{};
+    IsolatedNode* isolated_ = nullptr;
     const Clock& clock_;
     [[no_unique_address]] mutable typename Threads::Mutex record_mutex_{};
-    NodeRecord record_{};
+    mutable NodeRecord record_{};
+    mutable std::uint64_t counted_misses_ = 0;
 };
 
 // A node that is down answers no message. Messages may come from any thread; nodes are attached and detached by one
@@ -87,7 +126,21 @@ public:
 
     using Base::Base;
 
+    // Gives the slot a queue. Call this before the first message.
+    IsolatedNode& isolate(std::size_t queue_bytes_max)
+        requires isolates_disks<Ring>
+    {
+        this->set_isolated(isolation_.emplace(*this, queue_bytes_max));
+        return *isolation_;
+    }
+
+    // The threads of the queue have no ClientRequest, so they take the direct path.
     void receive(const Message& request, ReplySink& sink) override {
+        if constexpr (isolates_disks<Ring>)
+            if (ClientRequest* const client = ClientRequest::current()) {
+                if (!receive_without_waiting(request, sink)) isolation_->defer(request, sink, *client);
+                return;
+            }
         if (const CallGuard guard(this->in_flight()); guard) member_->receive(request, sink);
     }
 
@@ -97,12 +150,21 @@ public:
         std::string directory;
         if constexpr (Ring::P::on_disk) directory = member_->engine().disk().directory;
         this->record_start(member_->metadata().is_first_run(), member_->metadata().lost_nothing(), directory);
+        if constexpr (isolates_disks<Ring>)
+            if (isolation_) {
+                const auto& files = static_cast<const IsolatedFileSystem&>(*member_->engine().disk().files);
+                isolation_->begin_run(files.disk()->shared_from_this());
+            }
         if (opens) this->open();
     }
 
     // Closes the slot, waits for the calls inside the node, and returns the node; null if it was down.
     std::unique_ptr<Member<Ring>> detach() {
+        if constexpr (isolates_disks<Ring>)
+            if (isolation_) isolation_->discard();
         this->close();
+        if constexpr (isolates_disks<Ring>)
+            if (isolation_) isolation_->end_run();
         if (member_ != nullptr) this->record_stop();
         return std::move(member_);
     }
@@ -118,7 +180,22 @@ public:
     Member<Ring>* member() noexcept { return member_.get(); }
 
 private:
+    struct NoIsolation {};
+
+    // Returns false if the request has had no effect, and must be queued.
+    [[gnu::always_inline]] bool receive_without_waiting(const Message& request, ReplySink& sink) {
+        const CallGuard guard(this->in_flight());
+        if (!guard) return true;
+        const bool is_durable = member_->engine().syncs({.sync = request.sync});
+        if (!isolation_->may_try(request, is_durable)) return false;
+        const kvilt::detail::NoWait no_wait(is_durable);
+        member_->receive(request, sink);
+        return !no_wait.must_repeat();
+    }
+
     std::unique_ptr<Member<Ring>> member_{};
+    [[no_unique_address]] std::conditional_t<isolates_disks<Ring>, std::optional<IsolatedNode>, NoIsolation>
+        isolation_{};
 };
 
 } // namespace kvilt::cluster

@@ -4,6 +4,7 @@
 #include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/env/exclusive_use.hpp>
+#include <kvilt/detail/ring/in_flight_calls.hpp>
 
 #include <atomic>
 #include <cstdint>
@@ -13,6 +14,17 @@
 
 namespace kvilt::cluster {
 
+// A request gives its pass back at its quorum, while some of its messages may still be queued. The observer ends those.
+class GateObserver {
+public:
+    virtual void before_closing() = 0;
+    virtual void after_closing() noexcept = 0;
+    virtual void after_opening() noexcept = 0;
+
+protected:
+    ~GateObserver() = default;
+};
+
 // Requests have a pass while they ask nodes. The gate closes for fences and while the members change. Then no request
 // is under way, and new ones wait. Thread-safe. `can_close` is false for a ring that has neither fences nor member
 // changes.
@@ -21,6 +33,8 @@ class RequestGate {
     using Pins = kvilt::detail::ShortPins<Threads>;
 
 public:
+    void set_observer(GateObserver& observer) noexcept { observer_ = &observer; }
+
     // A thread may have several: if it is inside already, it does not wait.
     class [[nodiscard]] Pass {
     public:
@@ -42,12 +56,17 @@ public:
     class [[nodiscard]] Closed {
     public:
         explicit Closed(RequestGate& gate) : gate_(gate), lock_(gate.closing_) {
+            if (gate_.observer_ != nullptr) gate_.observer_->before_closing();
             gate_.closed_.store(true);
-            while (gate_.pins_.oldest(none) != none) std::this_thread::yield();
+            for (unsigned polls = 0; gate_.pins_.oldest(none) != none;) pause_between_polls(polls);
+            if (gate_.observer_ != nullptr) gate_.observer_->after_closing();
         }
         Closed(const Closed&) = delete;
         Closed& operator=(const Closed&) = delete;
-        ~Closed() { gate_.closed_.store(false, std::memory_order_release); }
+        ~Closed() {
+            gate_.closed_.store(false, std::memory_order_release);
+            if (gate_.observer_ != nullptr) gate_.observer_->after_opening();
+        }
 
     private:
         RequestGate& gate_;
@@ -104,6 +123,7 @@ private:
         }
     }
 
+    GateObserver* observer_ = nullptr;
     std::atomic<bool> closed_{false};
     const std::atomic<ReclaimEpoch> entered_{1};
     Pins pins_{};
@@ -118,6 +138,8 @@ template <ThreadsTag Threads, bool can_close>
     requires(!Threads::many || !can_close)
 class RequestGate<Threads, can_close> {
 public:
+    static void set_observer(GateObserver&) noexcept {}
+
     class [[nodiscard]] Pass {
     public:
         [[gnu::always_inline]] explicit Pass(RequestGate& gate) noexcept : entered_(gate.exclusive_use_.enter()) {}

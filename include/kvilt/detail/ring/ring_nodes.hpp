@@ -3,11 +3,13 @@
 
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/env/in_process_network.hpp>
+#include <kvilt/detail/ring/isolation/supervisor.hpp>
 #include <kvilt/detail/ring/node_slot.hpp>
 #include <kvilt/detail/ring/replica_prefetch.hpp>
 #include <kvilt/detail/ring/request_gate.hpp>
 
 #include <memory>
+#include <optional>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -28,7 +30,7 @@ inline constexpr bool copies_can_change =
 // Thread-safe under threads::Many. Where nodes can join, other threads must have a pass of the gate while they use the
 // placement, and when they look for a slot.
 template <class Ring>
-class RingNodes final : public FailureDetector {
+class RingNodes final : public FailureDetector, LagObserver, GateObserver {
 public:
     using Placement = typename Ring::Placement;
     using Node = Member<Ring>;
@@ -55,8 +57,51 @@ public:
     NodeSlot<Ring>& slot(NodeId node) const noexcept { return static_cast<NodeSlot<Ring>&>(*slots_[node.number]); }
     std::size_t slot_count() const noexcept { return slots_.size(); }
 
-    bool suspects(NodeId node) const override {
-        return node.number < slots_.size() && !slots_[node.number]->is_running();
+    Liveness liveness(NodeId node) const override {
+        return node.number < slots_.size() ? slots_[node.number]->liveness() : Liveness::alive;
+    }
+
+    // ---- isolation of slow disks
+
+    // Gives every node a queue, and starts the supervisor. Call this before any node starts.
+    void isolate(std::shared_ptr<NodeDisks> disks, Executor& executor, const replication::SlowDiskOptions& options)
+        requires isolates_disks<Ring>
+    {
+        isolation_ = std::make_unique<Isolation>(std::move(disks), executor, network_, options);
+        network_.set_concurrent();
+        gate_.set_observer(*this);
+        const auto paused = supervisor()->pause();
+        for (std::uint32_t number = 0; number < slots_.size(); ++number) isolate_slot(NodeId{number});
+    }
+
+    // These are null unless the ring isolates its disks.
+    Supervisor* supervisor() const noexcept {
+        if constexpr (isolates_disks<Ring>) return isolation_ != nullptr ? &isolation_->supervisor : nullptr;
+        return nullptr;
+    }
+    LagObserver* lag_observer() noexcept { return supervisor() != nullptr ? this : nullptr; }
+
+    NodeDisks& disks() const noexcept { return *isolation_->disks; }
+    const replication::SlowDiskOptions& slow_disk_options() const noexcept { return isolation_->options; }
+
+    // Runs the operation behind a client's call. The caller must have a pass of the gate.
+    template <class Op>
+    [[gnu::always_inline]] const Result<void>& run(Op& operation, [[maybe_unused]] ClientRequest::Kind kind) const {
+        if constexpr (isolates_disks<Ring>)
+            if (isolation_ != nullptr) {
+                ClientRequest request(operation, kind, isolation_->timers);
+                operation.start();
+                if (!operation.done()) request.wait();
+                return operation.result();
+            }
+        return operation.run();
+    }
+
+    // Waits until the nodes that are not suspect have executed the requests that have been queued so far.
+    void drain() const {
+        if constexpr (isolates_disks<Ring>)
+            if (isolation_ != nullptr)
+                for (SlotBase* const slot : all_slots()) slot->isolated()->drain();
     }
 
     // Prefetches the key in the replicas that a request will probably ask.
@@ -77,11 +122,7 @@ public:
             });
         };
         if constexpr (members_can_change<Ring> && Ring::Threads::many) {
-            std::vector<SlotBase*> slots; // which stay where they are
-            {
-                const typename Gate::Pass pass(gate_);
-                for (const auto& slot : slots_) slots.push_back(slot.get());
-            }
+            const std::vector<SlotBase*> slots = all_slots();
             for (std::uint32_t number = 0; number < slots.size(); ++number) visit(number, *slots[number]);
         } else {
             for (std::uint32_t number = 0; number < slots_.size(); ++number) visit(number, *slots_[number]);
@@ -91,15 +132,66 @@ public:
 
     // Makes slots for all numbers below `count`. Call it before any request, or while the gate is closed.
     void grow(std::size_t count) {
+        std::unique_lock<std::mutex> paused;
+        if (supervisor() != nullptr) paused = supervisor()->pause();
         if (count > network_.size()) network_.grow(count);
         while (slots_.size() < count) {
             slots_.push_back(std::unique_ptr<SlotBase>(new NodeSlot<Ring>(clock_)));
-            network_.attach(NodeId{static_cast<std::uint32_t>(slots_.size() - 1)}, *slots_.back());
+            const NodeId node{static_cast<std::uint32_t>(slots_.size() - 1)};
+            network_.attach(node, *slots_.back());
+            if (supervisor() != nullptr) isolate_slot(node);
         }
     }
 
 private:
     using SlotBase = typename NodeSlot<Ring>::Base; // so that all rings share the type of `slots_`
+
+    struct Isolation {
+        Isolation(std::shared_ptr<NodeDisks> of_nodes, Executor& executor,
+                  const kvilt::detail::InProcessNetwork& network, const replication::SlowDiskOptions& chosen)
+            : options(chosen), disks(std::move(of_nodes)), timers(to_us(options.request_timeout)),
+              supervisor(executor, *disks, network, options) {}
+
+        replication::SlowDiskOptions options;
+        std::shared_ptr<NodeDisks> disks;
+        RequestTimers timers;
+        Supervisor supervisor;
+        std::optional<Supervisor::Impatience> while_gate_is_closed{};
+    };
+
+    // The slots themselves never move.
+    std::vector<SlotBase*> all_slots() const {
+        const typename Gate::Pass pass(gate_);
+        std::vector<SlotBase*> slots;
+        for (const auto& slot : slots_) slots.push_back(slot.get());
+        return slots;
+    }
+
+    void isolate_slot([[maybe_unused]] NodeId node) {
+        if constexpr (isolates_disks<Ring>) supervisor()->add(slot(node).isolate(isolation_->options.queue_bytes_max));
+    }
+
+    void note_lagging(NodeId follower) override { slots_[follower.number]->isolated()->set_lagging(true); }
+
+    // The first drain shortens the second, for which clients wait.
+    void before_closing() override {
+        if constexpr (isolates_disks<Ring>) {
+            isolation_->while_gate_is_closed.emplace(supervisor());
+            for (const auto& slot : slots_) slot->isolated()->drain();
+        }
+    }
+    void after_closing() noexcept override {
+        if constexpr (isolates_disks<Ring>)
+            for (const auto& slot : slots_) {
+                slot->isolated()->drain();
+                slot->isolated()->discard();
+            }
+    }
+    void after_opening() noexcept override {
+        if constexpr (isolates_disks<Ring>) isolation_->while_gate_is_closed.reset();
+    }
+
+    struct NoIsolation {};
 
     Placement placement_;
     NodeId front_;
@@ -108,6 +200,9 @@ private:
     std::vector<std::unique_ptr<SlotBase>> slots_{};
     [[no_unique_address]] mutable Gate gate_{};
     ElectionLocks<typename Ring::Threads> election_locks_{};
+    // Declared last, because the supervisor uses the slots and the network.
+    [[no_unique_address]] std::conditional_t<isolates_disks<Ring>, std::unique_ptr<Isolation>, NoIsolation>
+        isolation_{};
 };
 
 } // namespace kvilt::cluster

@@ -2,6 +2,7 @@
 // docs/formats/table.md
 #pragma once
 
+#include <kvilt/detail/env/no_wait.hpp>
 #include <kvilt/detail/table/cache/cached_metadata.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
 #include <kvilt/table/reads.hpp>
@@ -195,6 +196,7 @@ private:
     }
 
     [[gnu::noinline]] Result<void> load_now() const {
+        if (Threads::many && kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
         const std::lock_guard lock(loading_);
         if (loaded_.load(std::memory_order_relaxed)) return {};
         if constexpr (Reads::mapped) {
@@ -234,6 +236,7 @@ private:
         requires can_page_filter
     {
         if (metadata_.can_promote(parts_, blocks_)) {
+            if (Threads::many && kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
             const std::lock_guard lock(loading_);
             KVILT_TRY(metadata_.promote(parts_, blocks_, filter_));
         }

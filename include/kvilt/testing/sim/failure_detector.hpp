@@ -33,10 +33,10 @@ public:
         other_ = nullptr;
     }
 
-    bool suspects(NodeId node) const override {
-        if (mistaken_) return random_.below(2) == 0;
-        if (other_ != nullptr) return other_->suspects(node);
-        return phi_ ? phi_->suspects(node) : links_.down(node);
+    Liveness liveness(NodeId node) const override {
+        if (other_ != nullptr && !mistaken_) return other_->liveness(node);
+        const bool is_dead = mistaken_ ? random_.below(2) == 0 : phi_ ? phi_->suspects(node) : links_.down(node);
+        return is_dead ? Liveness::dead : Liveness::alive;
     }
 
 private:

@@ -328,11 +328,11 @@ TEST_CASE("a coordinator avoids nodes that gossip does not consider alive") {
     const std::vector<NodeId> contacts{target};
     detector.use([&](SwimProtocol& protocol) { protocol.join(contacts, 0); });
     const FailureDetector& seen = detector;
-    CHECK(!seen.suspects(self));
-    CHECK(!seen.suspects(target));
-    CHECK(!seen.suspects(NodeId{9})); // nobody has said anything bad about it
+    CHECK(seen.liveness(self) == Liveness::alive);
+    CHECK(seen.liveness(target) == Liveness::alive);
+    CHECK(seen.liveness(NodeId{9}) == Liveness::alive); // nobody has said anything bad about it
     SwimOutput output;
     for (std::uint64_t now_us = 0; now_us < 3 * second; now_us += second / 10)
         detector.use([&](SwimProtocol& protocol) { protocol.tick(now_us, output); });
-    CHECK(seen.suspects(target));
+    CHECK(seen.liveness(target) == Liveness::suspect);
 }

@@ -2,6 +2,7 @@
 // has its own view of the placement, as if it ran on a separate machine.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/detail/ring/member.hpp>
+#include <kvilt/detail/ring/protocol/owned_message.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/scatter_gather.hpp>
@@ -9,7 +10,6 @@
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/table/none.hpp>
 #include <kvilt/testing/memory_world.hpp>
-#include <kvilt/testing/sim/owned_message.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
 #include <doctest/doctest.h>
@@ -159,11 +159,11 @@ private:
     }
 
     void post(const Message& message) {
-        auto held = std::make_unique<sim::OwnedMessage>(message);
+        auto held = std::make_unique<cluster::OwnedMessage>(message);
         if (settings_.tamper && !settings_.tamper(held->message())) return;
         if (random_.below(100) < settings_.lost_percent) return;
         if (message.kind != MessageKind::update && random_.below(100) < settings_.repeated_percent)
-            in_flight_.push_back(std::make_unique<sim::OwnedMessage>(held->message()));
+            in_flight_.push_back(std::make_unique<cluster::OwnedMessage>(held->message()));
         in_flight_.push_back(std::move(held));
     }
     // Mostly in order: otherwise operations with many steps would hardly ever end.
@@ -322,7 +322,7 @@ private:
     sim::DeterministicRandom random_;
     typename Ring::StampClock clock_{{}, 0};
     std::deque<Node> nodes_{};
-    std::deque<std::unique_ptr<sim::OwnedMessage>> in_flight_{};
+    std::deque<std::unique_ptr<cluster::OwnedMessage>> in_flight_{};
     std::vector<Key> keys_;
     MemberChange change_{};
     bool changing_ = false;

@@ -191,7 +191,7 @@ public:
                 return;
             if constexpr (has_worker) {
                 wake();
-                if (state_.freeing_lags.load(std::memory_order_relaxed)) {
+                if (state_.freeing_lags.load(std::memory_order_relaxed) && !State<P>::must_not_wait()) {
                     note_stall();
                     [[maybe_unused]] const Stall<P> stall(state_, StallCause::cleaning_behind);
                     record_result(slice(quantum_bytes));
@@ -293,11 +293,12 @@ private:
     // The delay per quantum while no further memtable can be frozen. It rises from 0 to the longest sleep over the last
     // eighth of the active memtable, which spreads the wait for the flush over many writes. A small memtable is
     // flushed in about the time of one such sleep, so its writers are not delayed.
-    std::uint64_t flush_delay_us() KVILT_EXCLUDES(writer_lock) {
+    std::uint64_t flush_delay_us() KVILT_UNCHECKED {
         if constexpr (P::tables) {
             const std::size_t bytes_max = state_.options.memtable.bytes_max;
             if (bytes_max < 8_MiB || !too_many_frozen()) return 0;
-            const detail::MutexLock lock(state_.writer);
+            if (!detail::lock_unless_stuck(state_.writer)) return 0;
+            const std::lock_guard lock(state_.writer, std::adopt_lock);
             // A memtable is frozen only when its WAL segment ends, so the rest of that segment is the room that is
             // left.
             const std::size_t room = state_.log->room();

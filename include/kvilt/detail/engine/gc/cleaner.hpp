@@ -210,6 +210,7 @@ private:
             sizes_.update_freeing_lags(bytes);
         }
         if (fits(body_bytes, grows)) return {};
+        if (State<P>::must_not_wait()) return detail::would_wait();
         if (grows && !sizes_.check_budget()) sweep_ranges(~std::size_t{0});
         if (grows) KVILT_TRY(sizes_.check_budget());
         if constexpr (P::durable)
@@ -245,6 +246,7 @@ public:
     // cleaner would never select it.
     Result<void> rotate(std::size_t body_bytes, ReservedSpaceUse use = ReservedSpaceUse::copies)
         KVILT_REQUIRES(writer_lock) {
+        if (State<P>::must_not_wait()) return detail::would_wait();
         state_.epochs.collect(); // memory that the index has retired counts as used until collected
         // Free segments here too, because the writers, which normally do so when they rotate, may never rotate.
         state_.free_ready();

@@ -18,6 +18,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/env/no_wait.hpp>
 
 #include <atomic>
 #include <condition_variable> // provides the clocks, and compiles faster than <chrono>
@@ -31,7 +32,7 @@ namespace kvilt::engine {
 template <ThreadsTag Threads>
 class BackoffMutex : public Threads::Mutex {
 public:
-    void lock_with_backoff() { this->lock(); }
+    [[nodiscard]] bool lock_with_backoff() { return this->lock(), true; }
 };
 
 template <>
@@ -51,10 +52,12 @@ public:
         mutex_.unlock();
     }
 
-    [[gnu::always_inline]] void lock_with_backoff() {
+    // Returns false only within a NoWait scope, if the owner seems to be waiting for the device.
+    [[nodiscard, gnu::always_inline]] bool lock_with_backoff() {
         if (!try_lock()) [[unlikely]]
-            lock_contended();
+            if (!lock_contended()) return false;
         previous_commit_ = phase();
+        return true;
     }
 
 private:
@@ -70,12 +73,12 @@ private:
     [[gnu::always_inline]] void advance() noexcept { phase_.store(phase() + 1, std::memory_order_relaxed); }
     [[gnu::always_inline]] std::uint32_t phase() const noexcept { return phase_.load(std::memory_order_relaxed); }
 
-    [[gnu::noinline]] void lock_contended() {
+    [[gnu::noinline]] bool lock_contended() {
         const bool busy = phase() - previous_commit_ <= recent_phases;
-        if (busy && turn_.load(std::memory_order_relaxed) != &previous_commit_ && back_off()) return;
+        if (busy && turn_.load(std::memory_order_relaxed) != &previous_commit_ && back_off()) return true;
         for (const auto end = Clock::now() + spin_max; Clock::now() < end;)
-            if (phase() % 2 == 0 && try_lock()) return;
-        lock();
+            if (phase() % 2 == 0 && try_lock()) return true;
+        return detail::lock_unless_stuck(*this);
     }
 
     // Returns true if it has acquired the lock, and false if the caller should compete for it.

@@ -135,6 +135,7 @@ public:
                 [[likely]]
                 return true;
             KVILT_TRY(state_.health.check_writable());
+            if (State<P>::must_not_wait()) return false; // starting a segment creates a file
             if constexpr (P::durable)
                 return make_room(body_bytes, grows);
             else

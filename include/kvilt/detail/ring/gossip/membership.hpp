@@ -154,6 +154,8 @@ public:
     KVILT_DECL void assume(NodeId node, GossipRandom& random);
 
     void announce_self() { news_.add({self_, own(), self_}); }
+    // Announces a new incarnation with this status.
+    KVILT_DECL void declare_self(PeerStatus status);
     KVILT_DECL void leave();
 
     struct Learning {

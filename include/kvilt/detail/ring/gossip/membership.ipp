@@ -25,6 +25,12 @@ KVILT_DECL void Membership::assume(NodeId node, GossipRandom& random) {
     if (state(node).status == PeerStatus::unknown) set_state(node, {0, PeerStatus::alive}, random);
 }
 
+KVILT_DECL void Membership::declare_self(PeerStatus status) {
+    PeerState& own = member(self_);
+    own = {std::min(own.incarnation + 1, incarnation_max), status};
+    announce_self();
+}
+
 KVILT_DECL void Membership::leave() {
     member(self_).status = PeerStatus::left;
     announce_self();

@@ -9,17 +9,16 @@
 
 namespace kvilt::cluster {
 
-// Suspects the nodes that are suspect, dead or have left. Costs each node the same few packets an interval, however
-// many nodes there are; PhiAccrual needs heartbeats between all of them. Thread-safe under threads::Many: no call waits
-// for the network.
+// Costs each node the same few packets per interval, regardless of the number of nodes. Thread-safe under
+// threads::Many; no call waits for the network.
 template <ThreadsTag Threads = threads::One>
 class Swim final : public FailureDetector {
 public:
     Swim(NodeId self, const SwimOptions& options, std::uint64_t seed, std::uint64_t now_us)
         : protocol_(self, options, seed, now_us) {}
 
-    bool suspects(NodeId node) const override {
-        return use([&](const SwimProtocol& protocol) { return protocol.state(node).status > PeerStatus::alive; });
+    Liveness liveness(NodeId node) const override {
+        return use([&](const SwimProtocol& protocol) { return liveness_of(protocol.state(node).status); });
     }
 
     // Calls act(protocol) while no other thread uses the protocol, and returns what it returns. Send the packets of an

@@ -48,6 +48,11 @@ public:
     // others find out by probes, and think that it has failed.
     KVILT_DECL void leave(std::uint64_t now_us);
 
+    // Reports the local health of this node. While it is unhealthy, the node calls itself suspect instead of refuting
+    // suspicions. It renews that claim in every interval, so it is declared dead only if it also becomes unreachable.
+    KVILT_DECL void set_healthy(bool healthy, std::uint64_t now_us);
+    bool is_healthy() const noexcept { return members_.own().status != PeerStatus::suspect; }
+
     // Tells that a dead node will not return, so that nobody asks for it any more.
     KVILT_DECL void remove(NodeId node, std::uint64_t now_us, SwimOutput& output);
 

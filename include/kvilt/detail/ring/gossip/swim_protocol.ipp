@@ -18,6 +18,12 @@ KVILT_DECL void SwimProtocol::leave(std::uint64_t now_us) {
     next_gossip_us_ = now_us;
 }
 
+KVILT_DECL void SwimProtocol::set_healthy(bool healthy, std::uint64_t now_us) {
+    if (healthy == is_healthy() || members_.own().status == PeerStatus::left) return;
+    members_.declare_self(healthy ? PeerStatus::alive : PeerStatus::suspect);
+    next_gossip_us_ = now_us;
+}
+
 KVILT_DECL void SwimProtocol::remove(NodeId node, std::uint64_t now_us, SwimOutput& output) {
     members_.learn({node, {state(node).incarnation, PeerStatus::left}, self_}, at(now_us, output));
 }
@@ -78,6 +84,7 @@ KVILT_DECL std::uint64_t SwimProtocol::next_timer_us() const noexcept {
 KVILT_DECL void SwimProtocol::begin_probe(std::uint64_t now_us, SwimOutput& output) {
     next_probe_us_ = now_us + to_us(options_.probe_interval) * (health_ + 1);
     if (members_.own().status == PeerStatus::left) return;
+    if (!is_healthy()) members_.declare_self(PeerStatus::suspect);
     if (must_join_) request_members(output);
     const NodeId target = members_.next_in_turn(random_, &is_running);
     if (target == no_node) return;

@@ -20,6 +20,7 @@ struct FollowerProgress {
     bool is_caught_up = false;
     bool is_catching_up = false;
     bool by_pages = false;
+    bool is_postponed = false; // see catch_up_if_needed()
     std::size_t tries = 0;
     CatchUpChunk::Step step = CatchUpChunk::Step::whole;
     std::uint64_t session = 0;
@@ -67,6 +68,7 @@ protected:
     void drop_target() noexcept {
         this->end_turn();
         ++generation_;
+        for (FollowerProgress& follower : followers_) follower.is_postponed = false;
     }
 
     // Handles the status of a follower: it has reached the target, or starts to catch up. Sends pages only if
@@ -82,7 +84,25 @@ protected:
         }
     }
 
+    // Like catch_up(), for a client's request. Where nodes have queues, the request ends at its quorum and would
+    // abandon the catch-up halfway. So it leaves the follower to the repair scheduler, unless it turns out to need it.
+    void catch_up_if_needed(NodeId node, const GroupStatus& status, bool by_pages) {
+        if (!this->has_queues() || status.has(target_) || status.current_term > leader_.term)
+            return catch_up(node, status, by_pages);
+        for (FollowerProgress& follower : followers_) {
+            if (follower.node != node || follower.is_caught_up || follower.is_catching_up) continue;
+            follower.status = status;
+            follower.is_postponed = true;
+        }
+    }
+
 private:
+    void on_stalled() final {
+        for (std::size_t at = 0; at < followers_.size() && !this->done(); ++at)
+            if (std::exchange(followers_[at].is_postponed, false))
+                catch_up(followers_[at].node, GroupStatus(followers_[at].status), true);
+    }
+
     static constexpr std::size_t tries_max = 1'000; // operations of other nodes may interrupt this one
 
     void handle_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) final {
@@ -137,6 +157,8 @@ private:
     }
 
     void ask_missing(std::size_t at, const GroupStatus& status, std::string page = {}) {
+        // New writes must wait for the last step. They would otherwise leave the follower behind again.
+        if (page.empty() && this->has_queues()) this->take_turn_in_group();
         this->ask(leader_.node, Purpose::read_catch_up, round_of(at),
                   this->about_group(MessageKind::read_catch_up, leader_), {status.text(), std::move(page)});
     }

@@ -41,6 +41,9 @@ public:
         : Base(coordinator), node_(node), local_handler_(std::move(local_handler)), lost_(std::move(lost)),
           moves_version_(moves_version) {}
 
+    // Saves the scan for tombstones that an unfinished purge has left behind. Call it before start().
+    void skip_sweeps() noexcept { skips_sweeps_ = true; }
+
     std::uint64_t moves_version() const noexcept { return moves_version_; }
     std::uint64_t received() const noexcept { return this->cells_sent(); } // as RepairOperation
 
@@ -190,7 +193,7 @@ private:
 
     void on_caught_up(NodeId node) override {
         ++repaired_followers_;
-        if (local_handler_) return conclude(); // it has exactly what its leader has
+        if (local_handler_ || skips_sweeps_) return conclude(); // a rebuilt node has exactly what its leader has
         sweeps_.push_back({node, 0, {}, {}});
         sweep(sweeps_.size() - 1);
     }
@@ -285,6 +288,7 @@ private:
     LocalHandler local_handler_;
     std::vector<NodeId> lost_;
     std::uint64_t moves_version_;
+    bool skips_sweeps_ = false;
     GroupId at_ = 0;
     std::uint64_t round_ = 0;
     Leader asked_{};

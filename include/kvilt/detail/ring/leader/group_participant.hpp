@@ -59,7 +59,7 @@ public:
     }
 
     Result<GroupStatus> status() {
-        const std::lock_guard lock(mutex_);
+        KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY(state_.reload_after_failure());
         return make_status(true);
     }
@@ -68,17 +68,17 @@ public:
 
     // Call it when everything up to `position` is durable.
     void note_synced(Position position) {
-        const std::lock_guard lock(mutex_);
-        synced_ = std::max(synced_, position);
+        if (const auto lock = lock_for_client()) synced_ = std::max(synced_, position);
     }
+    // May return false although the position is durable.
     bool is_synced(Position position) const {
-        const std::lock_guard lock(mutex_);
-        return position <= synced_;
+        const auto lock = lock_for_client();
+        return lock && position <= synced_;
     }
     // Like status(), but reports the last position that is known to be durable. Returns nothing if no write of the
     // present term is.
     Result<std::optional<GroupStatus>> synced_status() {
-        const std::lock_guard lock(mutex_);
+        KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY(state_.reload_after_failure());
         GroupStatus status = make_status(true);
         if (synced_.term != status.position.term) return std::nullopt;
@@ -128,7 +128,7 @@ public:
     // Orders and stores the next write of the group. The bytes of `made` point into the request and into `scratch`;
     // `before` is the position of the write before it. The status is not `done` if this node does not lead.
     Result<GroupStatus> update(const Message& request, std::string& scratch, Cell& made, Position& before) {
-        const std::lock_guard lock(mutex_);
+        KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY(state_.reload_after_failure());
         if (leading_term() == 0) return make_status(false);
         Result<void> legal;
@@ -141,7 +141,7 @@ public:
         const Position at{leading_term(), before.sequence + 1};
         made = C::make(at, request.write_kind, request.payload, scratch);
         if (auto written = write(at, request.shard, request.key, made); !written) {
-            step_down();
+            if (!kvilt::detail::NoWait::is_refusal(written.error())) step_down();
             return std::unexpected(std::move(written).error());
         }
         recent_.add(at.sequence, request.shard, request.key, made.stamp.size() + made.value.size());
@@ -152,7 +152,7 @@ public:
     // writes up to `at`.
     Result<GroupStatus> replicate(const Leader& leader, Position before, Position at, ShardId shard, Bytes key,
                                   const Cell& cell) {
-        const std::lock_guard lock(mutex_);
+        KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY_ASSIGN(accepted, accept_leader(leader));
         if (!accepted) return make_status(false);
         if (make_status(true).has(at)) return make_status(true);
@@ -232,6 +232,12 @@ public:
     }
 
 private:
+    // For calls that may run on a client's thread. The owner of the lock may be waiting for the disk.
+    Result<std::unique_lock<typename P::Threads::Mutex>> lock_for_client() const {
+        if (!kvilt::detail::lock_unless_stuck(mutex_)) return kvilt::detail::would_wait();
+        return std::unique_lock(mutex_, std::adopt_lock);
+    }
+
     GroupStatus make_status(bool done) const {
         const Leader voted_for = state_.voted_for();
         const bool leader_known = known_leader_.term == voted_for.term;
@@ -251,6 +257,7 @@ private:
     void step_down() noexcept { leading_term_.store(0, std::memory_order_release); }
 
     Result<void> grant_vote(const Leader& leader) {
+        if (kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
         step_down();
         session_.reset();
         return state_.set_voted_for(leader);

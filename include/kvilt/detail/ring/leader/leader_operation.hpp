@@ -78,7 +78,7 @@ protected:
     // Asks the voters directly. Call it when a refusal has told of a fence.
     void poll_voters() {
         if (++attempts_ > attempts_max || this->is_outdated()) return give_up();
-        if (auto* const locks = this->coordinator().election_locks()) this->take_turn(locks->of(group_));
+        take_turn_in_group();
         ++round_;
         poll_replies_.clear();
         this->enter_latest_fence_epoch();
@@ -89,6 +89,24 @@ protected:
             ++asked;
         }
         if (asked < majority()) give_up();
+    }
+
+    void take_turn_in_group() {
+        if (auto* const locks = this->coordinator().election_locks()) this->take_turn(locks->of(group_));
+    }
+
+    // Whether the node is suspect, and the others can elect a leader without it.
+    bool avoids(NodeId node) const {
+        if (!this->coordinator().suspects(node)) return false;
+        const auto is_healthy = [this](NodeId voter) {
+            return !among(unable_, voter) && this->coordinator().liveness(voter) == Liveness::alive;
+        };
+        return static_cast<std::size_t>(std::count_if(voters_.begin(), voters_.end(), is_healthy)) >= majority() &&
+               std::any_of(replicas_.begin(), replicas_.end(),
+                           [&](NodeId replica) { return is_healthy(replica) && can_answer(replica); });
+    }
+    bool gives_up_on(const SentRequest& sent) const final {
+        return (is_election_message(sent) || sent.purpose == Purpose::request) && avoids(sent.node);
     }
 
     void suspect_leader(const Leader& leader) { this->coordinator().leader_cache().suspect_leader(group_, leader); }
@@ -168,9 +186,11 @@ private:
                            [this](const PollReply& poll_reply) { return is_replica(poll_reply.node); });
     }
     bool waits_for_poll() const { return this->waits_for(Purpose::poll_voters, round_); }
-    bool may_vote(NodeId node) const { return !among(unable_, node) && this->coordinator().alive(node); }
+    bool may_vote(NodeId node) const {
+        return !among(unable_, node) && this->coordinator().alive(node) && !avoids(node);
+    }
     bool may_lead(const Leader& leader) const {
-        return is_replica(leader.node) && this->coordinator().alive(leader.node);
+        return is_replica(leader.node) && this->coordinator().alive(leader.node) && !avoids(leader.node);
     }
     bool tried(const Leader& leader) const { return std::find(tried_.begin(), tried_.end(), leader) != tried_.end(); }
 

@@ -67,7 +67,9 @@ private:
         for (const NodeId replica : this->replicas()) {
             if (!this->coordinator().alive(replica) || std::find(asked_.begin(), asked_.end(), replica) != asked_.end())
                 continue;
-            if (chosen == no_node || replica == this->coordinator().self()) chosen = replica;
+            const bool is_better =
+                replica == this->coordinator().self() || (chosen != no_node && this->coordinator().suspects(chosen));
+            if (chosen == no_node || (is_better && !this->coordinator().suspects(replica))) chosen = replica;
         }
         if (chosen == no_node) return expire();
         asked_.push_back(chosen);
@@ -102,7 +104,7 @@ private:
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
         if (this->done() || sent.round != round_) return;
         if (sent.purpose == Purpose::confirm) {
-            if (answered_) return this->catch_up(sent.node, status, true);
+            if (answered_) return this->catch_up_if_needed(sent.node, status, true);
             stood_by_.emplace_back(sent.node, status);
             return;
         }
@@ -117,7 +119,7 @@ private:
         const std::uint64_t round = round_;
         for (const auto& [node, stood] : std::exchange(stood_by_, {})) {
             if (this->done() || round != round_) return;
-            this->catch_up(node, stood, true);
+            this->catch_up_if_needed(node, stood, true);
         }
     }
 

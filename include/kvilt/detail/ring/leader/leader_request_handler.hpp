@@ -316,7 +316,11 @@ private:
         before.append_to(text);
         reply.payload = text;
         if (status.done) reply.cell = made;
-        return answer(group, status, request, reply, sink);
+        reply.sync_deferred =
+            request.sync_deferred && P::durable && replica_store_.engine().syncs({.sync = request.sync});
+        if (!reply.sync_deferred) return answer(group, status, request, reply, sink);
+        send_status(status, reply, sink);
+        return {};
     }
 
     Result<void> append_write(Group& group, const Message& request, Message& reply, ReplySink& sink) {

@@ -68,6 +68,10 @@ private:
         update.context = request_.context;
         update.payload = request_.value;
         update.sync = request_.sync;
+        // A majority makes a write durable whether or not it includes the leader, so the leader can sync concurrently
+        // with its followers (Ongaro's dissertation, section 10.2.1).
+        update.sync_deferred = this->coordinator().is_concurrent() && needed_ > R::replication_factor / 2;
+        if (this->has_queues()) this->take_turn_in_group();
         sent_ = true; // even if the reply is lost
         this->ask(leader.node, Purpose::request, 0, update);
     }
@@ -76,7 +80,14 @@ private:
     }
 
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
-        if (sent.purpose == Purpose::append_write) return this->catch_up(sent.node, status, !this->done());
+        if (sent.purpose == Purpose::append_write) {
+            if (!status.done && this->has_queues()) this->coordinator().lag_observer()->note_lagging(sent.node);
+            return this->catch_up_if_needed(sent.node, status, !this->done());
+        }
+        if (sent.purpose == Purpose::confirm) {
+            if (status.has(C::position(*cell_.cell()))) on_caught_up(sent.node);
+            return;
+        }
         if (!status.done) {
             sent_ = false;
             return this->find_leader();
@@ -88,9 +99,13 @@ private:
         cell_.assign(*reply.cell);
         const Position at = C::position(*reply.cell);
         this->coordinator().leader_cache().confirm_leader(this->group(), {at.term, sent.node});
+        this->end_turn_after_sending();
         this->set_target({at.term, sent.node}, at);
-        written_.replicas = 1;
         send_to_followers(before);
+        if (reply.sync_deferred)
+            ask_leader_to_sync();
+        else
+            written_.replicas = 1;
         conclude();
     }
 
@@ -106,6 +121,12 @@ private:
             append.cell = cell_.cell();
             this->ask(replica, Purpose::append_write, 0, append, {context, {}});
         }
+    }
+
+    void ask_leader_to_sync() {
+        Message sync = this->about_group(MessageKind::group_status);
+        sync.sync = request_.sync;
+        this->ask(this->leader().node, Purpose::confirm, 0, sync);
     }
 
     // If the leader itself refuses, nothing was written.

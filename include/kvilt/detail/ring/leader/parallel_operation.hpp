@@ -5,6 +5,7 @@
 #include <kvilt/detail/ring/protocol/coordinator.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
 
+#include <algorithm>
 #include <deque>
 #include <memory>
 #include <mutex>
@@ -79,6 +80,17 @@ public:
         send_all();
     }
 
+    // Gives up on the requests to nodes that the operation can do without.
+    void hedge() final {
+        std::vector<SentRequest> given_up;
+        for (const SentRequest& sent : unanswered_)
+            if (gives_up_on(sent)) given_up.push_back(sent);
+        for (const SentRequest& sent : given_up)
+            if (remove_sent(sent.tag, sent.node)) handle_loss(sent);
+        send_all();
+        if (unanswered_.empty()) expire();
+    }
+
     // Treats all requests without a reply as lost.
     void retry() final {
         const auto open = std::exchange(unanswered_, {});
@@ -93,6 +105,9 @@ protected:
     virtual void handle_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) = 0;
     virtual void handle_refusal(const SentRequest& sent, Errc code, Bytes why) = 0;
     virtual void handle_loss(const SentRequest& sent) = 0;
+    virtual bool gives_up_on(const SentRequest& sent) const = 0;
+    // Called when the operation is not done, and only suspects can still reply.
+    virtual void on_stalled() = 0;
 
     // What `message` points to must outlive the operation. Pass context and payload in `owned` if they do not.
     void ask(NodeId node, Purpose purpose, std::uint64_t round, Message message, OwnedBytes owned = {}) {
@@ -112,14 +127,27 @@ protected:
 
     Coordinator& coordinator() const noexcept { return coordinator_; }
 
-    // Locks `mutex` until end_turn(), or until the operation has nothing left to send. An operation holds at most one
-    // such lock, and none between two calls, so operations cannot deadlock.
+    // Whether this operation runs in a process in which nodes queue the requests that would wait.
+    bool has_queues() const noexcept { return coordinator_.lag_observer() != nullptr; }
+
+    // Locks `mutex` until end_turn() or the end of the operation. Without queues, the turn also ends when there is
+    // nothing left to send. An operation holds at most one such lock, so operations cannot deadlock. Turns only avoid
+    // wasted work, so an operation goes on without one if the owner seems to be stuck.
     void take_turn(typename Coordinator::Mutex& mutex) {
         if (turn_.mutex() == &mutex) return;
         end_turn();
+        sending_turn_ = {};
+        if constexpr (std::is_same_v<typename Coordinator::Mutex, std::timed_mutex>) {
+            if (has_queues()) {
+                turn_ = std::unique_lock(mutex, std::try_to_lock);
+                if (!turn_) (void)turn_.try_lock_for(1s);
+                return;
+            }
+        }
         turn_ = std::unique_lock(mutex);
     }
     void end_turn() noexcept { turn_ = {}; }
+    void end_turn_after_sending() noexcept { sending_turn_ = std::move(turn_); }
 
     // Whether there was a fence since the operation began.
     bool is_fenced() const noexcept { return coordinator_.fence_epoch() > fence_epoch_; }
@@ -152,7 +180,7 @@ private:
 
     void send_all() {
         if (std::exchange(sending_, true)) return;
-        while (!outbox_.empty()) {
+        while (refill_outbox()) {
             OutgoingRequest outgoing = std::move(outbox_.front());
             outbox_.pop_front();
             if (!outgoing.owned.context.empty()) outgoing.message.context = outgoing.owned.context;
@@ -162,8 +190,20 @@ private:
             if (const auto sent = remove_sent(outgoing.sent.tag, outgoing.sent.node)) handle_loss(*sent);
         }
         sending_ = false;
-        end_turn();
+        sending_turn_ = {};
+        if (done() || !has_queues()) end_turn();
     }
+
+    // Returns true if there is something to send.
+    bool refill_outbox() {
+        if (!outbox_.empty() || done() || !has_queues()) return !outbox_.empty();
+        sending_turn_ = {};
+        const auto is_to_suspect = [this](const SentRequest& sent) { return coordinator_.suspects(sent.node); };
+        if (std::all_of(unanswered_.begin(), unanswered_.end(), is_to_suspect)) on_stalled();
+        return !outbox_.empty();
+    }
+
+    void finished() final { end_turn(); }
 
     Coordinator& coordinator_;
     PlacementVersion placement_version_;
@@ -174,6 +214,7 @@ private:
     bool sending_ = false;
     std::uint64_t bytes_ = 0;
     std::unique_lock<typename Coordinator::Mutex> turn_{};
+    std::unique_lock<typename Coordinator::Mutex> sending_turn_{};
 };
 
 } // namespace kvilt::cluster

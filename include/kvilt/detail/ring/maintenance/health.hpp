@@ -52,6 +52,7 @@ private:
     bool check_running(NodeId node) {
         return cluster_.node_slot(node).with([&](auto& member) {
             const NodeRecord record = cluster_.node_slot(node).record();
+            if (check_disk(node, record)) return;
             if (const auto writable = member.engine().check_writable(); !writable)
                 add(ProblemKind::node_read_only, node,
                     name_of(node) + " is read-only: " + writable.error().subject + if_disk_lost);
@@ -96,6 +97,17 @@ private:
         });
     }
 
+    // Returns true if the disk has been fenced, which makes all other problems of the node irrelevant.
+    bool check_disk(NodeId node, const NodeRecord& record) {
+        const IsolatedNode* const isolated = cluster_.node_slot(node).isolated();
+        if (isolated == nullptr || !(isolated->is_slow() || isolated->is_fenced())) return false;
+        add(ProblemKind::node_slow, node,
+            name_of(node) + " is suspect because its disk (" + record.directory + ") has a latency of " +
+                std::to_string(isolated->latency_us() / 1'000) +
+                " ms: requests avoid it, and it returns by itself if the disk recovers; otherwise replace() it");
+        return isolated->is_fenced();
+    }
+
     void check_down(NodeId node) {
         const NodeRecord record = cluster_.node_slot(node).record();
         const std::string since = " for " + duration(cluster_.node_slot(node).down_us());
@@ -103,6 +115,10 @@ private:
             add(ProblemKind::node_lost, node,
                 name_of(node) + " has lost its data and has been down" + since + " (" + record.down_reason->reason() +
                     "): " + shards_of(node) + why_not_mended(record));
+        } else if (record.stalled && !record.stopped) {
+            add(ProblemKind::node_slow, node,
+                name_of(node) + " has been down" + since + " because its disk (" + record.directory +
+                    ") is hung: it restarts by itself if the disk recovers; otherwise replace() or remove() it");
         } else if (record.stopped) {
             add(ProblemKind::node_stopped, node,
                 name_of(node) + " has been stopped" + since + ": other nodes store hints for it until you start() it");

@@ -55,9 +55,10 @@ public:
         KVILT_TRY(check_member(node));
         MemberChange change{.kind = MemberChange::Kind::remove, .node = node};
         {
+            const auto impatience = cluster_.before_stopping(node, Cluster<Ring>::Files::abandoned);
             const Lock lock(cluster_);
-            KVILT_TRY(check_removable(node));
-            KVILT_TRY_ASSIGN(lost, lost_nodes(cluster_, node));
+            KVILT_TRY(cluster_.check_none_congested(node));
+            KVILT_TRY_ASSIGN(lost, prepare_removal(change));
             if (!lost.empty()) { // no shard can move yet, because a lost node may be its source or its receiver
                 bool settled = false;
                 KVILT_TRY(change_table(change, settled, lost));
@@ -72,6 +73,7 @@ public:
     Result<RebuildReport> replace(NodeId node, NodeSpec spec) {
         KVILT_TRY(check_member(node));
         KVILT_TRY(check_capacity(spec.capacity));
+        const auto impatience = cluster_.before_stopping(node, Cluster<Ring>::Files::abandoned);
         const Lock lock(cluster_);
         cluster_.opener().keep_path(spec);
         if (cluster_.opener().is_in(node, spec))
@@ -187,13 +189,16 @@ private:
                     Errc::unavailable, "change members",
                     name_of(node) +
                         " is down: start() it first, or, if it is lost, replace(), rebuild() or remove() it");
-        return {};
+        return cluster_.check_none_congested();
     }
     // Call it with the lock under which the node is removed: maintenance starts nodes that have crashed.
     Result<void> check_removable(NodeId dead) const {
         if (cluster_.node_slot(dead).is_running())
             return failure(Errc::invalid_argument, "remove node",
                            name_of(dead) + " is running: use leave(), or stop() it first");
+        return check_has_other_replicas(dead);
+    }
+    Result<void> check_has_other_replicas(NodeId dead) const {
         std::uint64_t lost = 0;
         for (ShardId shard = 0; shard < placement().shards(); ++shard) {
             if (!placement().is_replica(shard, dead)) continue;
@@ -208,6 +213,22 @@ private:
                        "no other running node has a replica of " + std::to_string(lost) + " shards of " +
                            name_of(dead) +
                            ": start the other nodes first, or accept the data loss with rebuild({...})");
+    }
+
+    // Returns the other nodes that are lost. A node with a hung disk counts as down, and is stopped here once nothing
+    // else stands in the way of its removal. It must not restart by itself before the members have changed.
+    Result<std::vector<NodeId>> prepare_removal(const MemberChange& change) {
+        auto& slot = cluster_.node_slot(change.node);
+        const bool is_hung = slot.is_congested();
+        KVILT_TRY(is_hung ? check_has_other_replicas(change.node) : check_removable(change.node));
+        KVILT_TRY_ASSIGN(lost, lost_nodes(cluster_, change.node));
+        if (!is_hung && !slot.record().stalled) return lost;
+        MemberTable table = placement().members();
+        KVILT_TRY(apply(change, table));
+        KVILT_TRY(cluster_.check_stoppable(change.node));
+        slot.change_record([](NodeRecord& record) { record.stalled = false; });
+        (void)slot.detach();
+        return lost;
     }
 
     // ---- nodes that begin and end

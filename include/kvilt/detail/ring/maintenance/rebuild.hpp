@@ -54,6 +54,11 @@ public:
     // provides. Its argument are the other nodes that are lost.
     Result<void> run(NodeId node, const std::function<Result<void>(const std::vector<NodeId>&)>& change_directory) {
         const auto reserve = cluster_.opener().use_reserve();
+        KVILT_TRY(cluster_.check_none_congested(node));
+        KVILT_TRY(cluster_.check_stoppable(node));
+        if (!change_directory) KVILT_TRY(cluster_.check_none_congested());
+        if (!change_directory) KVILT_TRY(cluster_.opener().check_not_hung(node));
+        cluster_.nodes().drain();
         KVILT_TRY_ASSIGN(lost, lost_nodes(cluster_, node));
         lost_ = std::move(lost);
         RebuildReport report = report_;

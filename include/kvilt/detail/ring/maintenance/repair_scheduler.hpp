@@ -37,20 +37,20 @@ public:
     ~RepairScheduler() {
         stopping_.store(true);
         worker_.reset();
+        healer_.reset();
     }
 
     MaintainReport run(const MaintainOptions& options) {
+        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        cluster_.nodes().drain();
         const std::lock_guard lock(mutex_);
-        options_ = options;
-        report_ = {};
-        senders_ = 0;
-        const std::uint64_t begin_us = now_us();
-        do {
-            const std::lock_guard members(cluster_.upkeep().members_mutex);
-            if (stopping_.load() || !do_next()) return report_;
-        } while (now_us() - begin_us < to_us(options.time_max) && report_.bytes < options.bytes_max);
-        report_.more = true;
-        return report_;
+        return run_tasks(options, [this] { return do_next(); });
+    }
+
+    // Starts the thread that brings nodes back after a slow or hung disk, whether or not anybody calls maintain().
+    void start_healing() {
+        healer_ = cluster_.upkeep().environment.executor->start([this] { heal(); });
+        healer_->tick_every(100ms);
     }
 
     // Replaces an earlier thread. Zero or less: there is none any more.
@@ -71,8 +71,110 @@ private:
     std::uint64_t wall_us() const { return to_us(cluster_.upkeep().environment.clock->wall_time()); }
     std::uint64_t bytes_left() const { return options_.bytes_max - std::min(options_.bytes_max, report_.bytes); }
 
-    // Returns false if nothing is due.
-    bool do_next() { return mend_nodes() || deliver_hints() || move_shards() || compare() || purge() || check_files(); }
+    // Calls do_task() until it returns false because nothing is due, or the budget is used up. Requires mutex_.
+    MaintainReport run_tasks(const MaintainOptions& options, kvilt::detail::FunctionRef<bool()> do_task) {
+        options_ = options;
+        report_ = {};
+        senders_ = 0;
+        const std::uint64_t begin_us = now_us();
+        do {
+            const std::lock_guard members(cluster_.upkeep().members_mutex);
+            if (stopping_.load() || !do_task()) return report_;
+        } while (now_us() - begin_us < to_us(options.time_max) && report_.bytes < options.bytes_max);
+        report_.more = true;
+        return report_;
+    }
+
+    bool do_next() {
+        if (restart_stalled_nodes() || catch_up_followers() || mend_nodes() || deliver_hints()) return true;
+        return (all_respond() && (move_shards() || compare() || purge())) || check_files();
+    }
+
+    bool all_respond() const { return cluster_.check_none_congested().has_value(); }
+
+    // Like NodeSlot::with(), but skips a node that would keep the caller waiting for its disk.
+    template <class Act>
+    bool with_responsive(NodeId node, Act act) const {
+        return !cluster_.node_slot(node).is_congested() && cluster_.node_slot(node).with(act);
+    }
+
+    // ---- nodes that have had a slow or hung disk
+
+    // Repairs only what slow disks have caused, so a node that the operator has crashed or cut off stays as it is.
+    void heal() {
+        const std::unique_lock lock(mutex_, std::try_to_lock);
+        if (!lock) return;
+        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        run_tasks({.bytes_max = 16_MiB, .compare_every = never},
+                  [this] { return restart_stalled_nodes() || catch_up_followers() || repair_missed_writes(); });
+    }
+
+    bool repair_missed_writes() {
+        std::uint64_t missed = 0;
+        for (std::uint32_t node = 0; node < nodes(); ++node)
+            missed += cluster_.node_slot(NodeId{node}).isolated()->missed_writes();
+        is_repairing_ = std::exchange(missed_writes_, missed) != missed || is_repairing_;
+        if (!is_repairing_) return false;
+        if (deliver_hints()) return true;
+        if (!all_respond()) return false;
+        if (compare()) return true;
+        is_repairing_ = failed_rounds_ != 0;
+        return false;
+    }
+
+    // A fenced engine cannot do any more I/O, so its node is restarted as after a crash, once its disk responds again.
+    bool restart_stalled_nodes() {
+        if constexpr (isolates_disks<Ring>)
+            for (std::uint32_t number = 0; cluster_.nodes().supervisor() != nullptr && number < nodes(); ++number)
+                if (cluster_.known(NodeId{number}) && (stop_if_fenced(NodeId{number}) || restart(NodeId{number})))
+                    return true;
+        return false;
+    }
+    bool stop_if_fenced(NodeId node) {
+        auto& slot = cluster_.node_slot(node);
+        if (!slot.isolated()->is_fenced()) return false;
+        const std::lock_guard lock(cluster_.operator_mutex());
+        const auto disk = slot.isolated()->current_run().disk;
+        if (disk == nullptr || !disk->is_fenced() || disk->has_inline_call()) return false;
+        slot.change_record([&](NodeRecord& record) {
+            record.stalled = true;
+            record.down_reason = disk->fenced_error().error();
+        });
+        (void)slot.detach();
+        return true;
+    }
+    bool restart(NodeId node) {
+        const NodeRecord record = cluster_.node_slot(node).record();
+        if (!record.stalled || record.stopped || record.next_attempt_us > now_us()) return false;
+        const std::lock_guard lock(cluster_.operator_mutex());
+        if (!cluster_.opener().check_not_hung(node) || !all_respond()) return false;
+        const Result<void> started = start_unless_stopped(node);
+        report_.started += started.has_value();
+        note_attempt(node, started);
+        is_repairing_ = true;
+        return true;
+    }
+    Result<void> start_unless_stopped(NodeId node) {
+        return ClusterAdmin<Ring>(kvilt::detail::BackendRef<Cluster<Ring>>::during_call(cluster_))
+            .start_unless_stopped(node);
+    }
+
+    // See FollowerCatchUp::catch_up_if_needed(). If this fails, the follower's next write asks for it again.
+    bool catch_up_followers() {
+        if constexpr (Ring::has_leader && isolates_disks<Ring>)
+            for (std::uint32_t number = 0; cluster_.nodes().supervisor() != nullptr && number < nodes(); ++number) {
+                IsolatedNode& follower = *cluster_.node_slot(NodeId{number}).isolated();
+                if (!follower.is_lagging() || !all_respond()) continue;
+                const std::lock_guard lock(cluster_.operator_mutex());
+                typename Ring::RepairFollowers operation(cluster_.front_coordinator(), NodeId{number});
+                operation.skip_sweeps();
+                follower.set_lagging(false);
+                (void)operation.run();
+                report_.cells += operation.cells_sent();
+                report_.bytes += operation.bytes();
+            }
+        return false;
+    }
 
     // ---- nodes that are down, or accept no writes
 
@@ -82,13 +184,16 @@ private:
             const NodeId node{number};
             if (!cluster_.known(node)) continue;
             const NodeRecord record = cluster_.node_slot(node).record();
-            if (record.next_attempt_us > now_us()) continue;
+            if (record.next_attempt_us > now_us() || cluster_.node_slot(node).is_congested()) continue;
+            if (record.stalled && !cluster_.opener().check_not_hung(node) &&
+                cluster_.node_slot(node).down_us() < to_us(options_.remove_after))
+                continue;
             bool is_well = true;
             const bool running = cluster_.node_slot(node).with([&](Node& member) {
                 if (member.failed_writes() > record.settled_failed_writes) (void)member.engine().check_present();
                 is_well = member.engine().healthy() && member.knows_members();
             });
-            if (running ? is_well : record.stopped) continue;
+            if ((running ? is_well : record.stopped) || !all_respond()) continue;
             note_attempt(node, running ? resume(node) : start(node));
             return true;
         }
@@ -99,7 +204,7 @@ private:
     void look_for_files() {
         next_look_us_ = now_us() + 60 * second_us;
         for (std::uint32_t node = 0; node < nodes(); ++node)
-            cluster_.node_slot(NodeId{node}).with([](Node& member) { (void)member.engine().check_present(); });
+            with_responsive(NodeId{node}, [](Node& member) { (void)member.engine().check_present(); });
     }
 
     // After a failure the next attempt waits twice as long, up to five minutes.
@@ -141,8 +246,7 @@ private:
         bool was_half_rebuilt = false;
         {
             const std::lock_guard lock(cluster_.operator_mutex());
-            started = ClusterAdmin<Ring>(kvilt::detail::BackendRef<Cluster<Ring>>::during_call(cluster_))
-                          .start_unless_stopped(node);
+            started = start_unless_stopped(node);
             if (!started) was_half_rebuilt = is_half_rebuilt(node);
         }
         senders_ = 0; // there may be hints for it now
@@ -184,7 +288,7 @@ private:
         for (; senders_ < nodes(); ++senders_, sender_ = (sender_ + 1) % nodes()) {
             bool any = false;
             const std::lock_guard lock(cluster_.operator_mutex());
-            cluster_.node_slot(NodeId{sender_}).with([&](Node& member) {
+            with_responsive(NodeId{sender_}, [&](Node& member) {
                 for (std::uint32_t to = 0; member.hints().count() != 0 && to < nodes(); ++to)
                     any = deliver_hints(member, NodeId{to}) || any;
             });
@@ -195,7 +299,7 @@ private:
 
     bool deliver_hints(Node& from, NodeId to) {
         if (to == from.coordinator().self() || !cluster_.node_slot(to).is_running() ||
-            !cluster_.network().connected(from.coordinator().self(), to))
+            cluster_.node_slot(to).is_congested() || !cluster_.network().connected(from.coordinator().self(), to))
             return false;
         std::uint64_t delivered = 0;
         for (int attempt = 0; attempt < 2; ++attempt) { // the node may learn of a fence only by a refusal
@@ -288,6 +392,8 @@ private:
     bool purge() {
         const auto shards = static_cast<ShardId>(cluster_.placement().shards());
         if (purge_from_ >= shards) return false;
+        for (std::uint32_t node = 0; node < nodes(); ++node) // clients wait while every node syncs the fence
+            if (cluster_.node_slot(NodeId{node}).liveness() == Liveness::suspect) return false;
         const ShardId end = std::min(shards, purge_from_ + std::max<ShardId>(shards / 16, 1));
         const std::lock_guard lock(cluster_.operator_mutex());
         const auto purged = cluster_.purge(report_.bytes, purge_from_, end);
@@ -303,6 +409,7 @@ private:
             for (std::uint32_t visited = 0; visited < nodes(); ++visited, checked_ = (checked_ + 1) % nodes()) {
                 const NodeId node{checked_};
                 const NodeRecord record = cluster_.node_slot(node).record();
+                if (cluster_.node_slot(node).is_congested()) continue;
                 if (check_ && record.runs != checked_run_) check_.reset();
                 if (!check_ && !must_check(node, record)) continue;
                 if (!check_) check_.emplace();
@@ -376,7 +483,11 @@ private:
     std::uint32_t checked_ = 0;        // the node whose files are checked
     std::uint64_t checked_run_ = 0;
     std::optional<engine::Scrubber<typename P::Storage>> check_{};
-    std::unique_ptr<Worker> worker_{}; // the last member: it uses the others
+    std::uint64_t missed_writes_ = 0; // the sum over all nodes, when heal() last looked
+    bool is_repairing_ = false;       // heal() has not finished with them
+    // Declared last, because their threads use the other fields.
+    std::unique_ptr<Worker> worker_{};
+    std::unique_ptr<Worker> healer_{};
 };
 
 } // namespace kvilt::cluster

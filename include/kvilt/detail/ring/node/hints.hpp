@@ -52,9 +52,11 @@ public:
 
     // Joins `cell` with the hint that is stored for this key. `now_us` is the wall clock's time. Errc::full;
     // Errc::unavailable if there was a fence after the message was sent.
-    Result<void> store_hint(const HintKey& hint_key, const Cell& cell, std::uint64_t now_us, bool sync) {
+    Result<void> store_hint(const HintKey& hint_key, const Cell& cell, std::uint64_t now_us, bool sync,
+                            engine::SyncBy sync_by = engine::SyncBy::commit) {
         std::string scratch;
-        return put(hint_key, now_us, sync, cell.stamp.size() + cell.value.size(), joined(cell, scratch), bytes_max_);
+        return put(hint_key, now_us, sync, cell.stamp.size() + cell.value.size(), joined(cell, scratch), bytes_max_,
+                   sync_by);
     }
 
     using MakeCell = kvilt::detail::FunctionRef<Result<Cell>(const Cell* present, std::string& scratch)>;
@@ -159,7 +161,7 @@ private:
     using Choose = kvilt::detail::FunctionRef<engine::Decision(const Cell* here, Cell& kept)>;
 
     Result<void> put(const HintKey& hint_key, std::uint64_t now_us, bool sync, std::size_t bytes_about, Choose choose,
-                     std::size_t bytes_max) {
+                     std::size_t bytes_max, engine::SyncBy sync_by = engine::SyncBy::commit) {
         if (bytes_.load() > bytes_max || bytes_max - bytes_.load() < bytes_about) {
             dropped_.fetch_add(1);
             return failure(Errc::full, "store hint",
@@ -180,12 +182,12 @@ private:
             made = pack(kept, std::min(here.since_us, now_us), scratch);
             return true;
         };
-        KVILT_TRY_ASSIGN(written, updater_.update_cold(stored, {.sync = sync}, decide));
+        KVILT_TRY_ASSIGN(written, updater_.update_cold(stored, {.sync = sync}, decide, sync_by));
         if (written) {
             add(after);
             if (before != 0) remove(before);
         } else if constexpr (P::durable) {
-            if (engine_.syncs({.sync = sync}))
+            if (sync_by == engine::SyncBy::commit && engine_.syncs({.sync = sync}))
                 return engine_.sync(); // the present hint says as much, but it may not be durable yet
         }
         return {};

@@ -137,6 +137,7 @@ public:
         if (fallback_incarnation_max_.load() - fallback_incarnation_.load() > fallback_incarnations_reserved / 2)
             [[likely]]
             return {};
+        if (kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
         const std::lock_guard lock(mutex_);
         const std::uint64_t more = fallback_incarnation_.load() + fallback_incarnations_reserved;
         KVILT_TRY(write_durably("borrowed", more));
@@ -214,7 +215,8 @@ private:
     }
 
     [[gnu::noinline]] Result<void> step_to(std::uint64_t time, std::uint64_t step) {
-        const std::lock_guard lock(mutex_);
+        if (!kvilt::detail::lock_unless_stuck(mutex_)) return kvilt::detail::would_wait();
+        const std::lock_guard lock(mutex_, std::adopt_lock);
         if (time <= time_.load()) return {};
         KVILT_TRY(write("time", time + step));
         time_.store(time + step, std::memory_order_release);

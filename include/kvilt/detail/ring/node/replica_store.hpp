@@ -93,9 +93,10 @@ public:
     }
 
     // Stores the cell that make(const Cell* present, std::string& scratch) -> Result<Cell> returns, and copies it to
-    // `result`. `fence_epoch` as above.
+    // `result`. `fence_epoch` as above. With SyncBy::caller, a later write() of the same cell makes it durable.
     template <class Make>
-    Result<bool> update(ShardId shard, Bytes key, Make make, bool sync, CellBuffer& result, std::uint64_t fence_epoch) {
+    Result<bool> update(ShardId shard, Bytes key, Make make, bool sync, CellBuffer& result, std::uint64_t fence_epoch,
+                        engine::SyncBy sync_by = engine::SyncBy::commit) {
         std::string scratch;
         const auto decide = [&](const Record* present, Cell& made) -> engine::Decision {
             KVILT_TRY(metadata_.admit(fence_epoch));
@@ -105,8 +106,9 @@ public:
             return true;
         };
         const std::size_t leaf = tree_.leaf_of(shard, key);
-        const bool syncs = begin_synced(sync, leaf);
-        auto written = update_record(stored(shard, key), {.sync = sync}, decide);
+        if (sync_by == engine::SyncBy::caller) has_deferred_syncs_.store(true);
+        const bool syncs = sync_by == engine::SyncBy::commit && begin_synced(sync, leaf);
+        auto written = update_record(stored(shard, key), {.sync = sync}, decide, sync_by);
         if (syncs) end_synced(Unsynced::slot_of(leaf));
         tree_.mark_dirty(leaf); // after an error, too
         return written;
@@ -126,10 +128,13 @@ public:
     // Call it after a read whose result must survive power loss. It syncs if a durable write to this key is still in
     // progress.
     Result<void> sync_before_read(ShardId shard, Bytes key) {
-        if (!unsynced_.any() || !unsynced_.any_in(Unsynced::slot_of(tree_.leaf_of(shard, key)))) return {};
-        return sync_if_needed(true);
+        const bool is_unsynced = has_deferred_syncs_.load() ||
+                                 (unsynced_.any() && unsynced_.any_in(Unsynced::slot_of(tree_.leaf_of(shard, key))));
+        return is_unsynced ? sync_if_needed(true) : Result<void>{};
     }
-    Result<void> sync_before_read() { return unsynced_.any() ? sync_if_needed(true) : Result<void>{}; }
+    Result<void> sync_before_read() {
+        return has_deferred_syncs_.load() || unsynced_.any() ? sync_if_needed(true) : Result<void>{};
+    }
 
     // Syncs if the log syncs every write, or if `sync` asks for it. Another call may have written the cell and not
     // synced it yet.
@@ -235,11 +240,12 @@ private:
 
     // Clients' writes take this path only if the conflict policy needs the current value.
     template <class Decide>
-    [[gnu::always_inline]] Result<bool> update_record(Bytes stored_key, const WriteOptions& options, Decide& decide) {
+    [[gnu::always_inline]] Result<bool> update_record(Bytes stored_key, const WriteOptions& options, Decide& decide,
+                                                      engine::SyncBy sync_by) {
         if constexpr (C::needs_current_value)
-            return updater_.update(stored_key, options, [] { return true; }, decide);
+            return updater_.update(stored_key, options, [] { return true; }, decide, sync_by);
         else
-            return updater_.update_cold(stored_key, options, decide);
+            return updater_.update_cold(stored_key, options, decide, sync_by);
     }
 
     // A walk for a client's scan checks only what every read checks.
@@ -298,6 +304,8 @@ private:
     std::size_t splits_ = 0; // in shards_
     Tree tree_;
     Unsynced unsynced_{};
+    // Set for good by the first update that leaves its sync to a later request, which unsynced_ cannot track.
+    typename P::Threads::template Atomic<bool> has_deferred_syncs_{false};
     std::uint64_t newest_; // not below the time of any cell here; under the engine's writer lock
 };
 

@@ -50,6 +50,8 @@ public:
     }
 
     void refuse(Message& reply, const Error& error, ReplySink& sink) {
+        if constexpr (P::Threads::many)
+            if (kvilt::detail::NoWait::absorb(error)) return;
         if (is_damage(error)) corruption_errors_.fetch_add(1);
         const std::string why = error.reason(); // the coordinator names operation and code
         const std::string time = coordinator_.encode_latest_time();
@@ -85,8 +87,8 @@ private:
         case MessageKind::read:
             return read(request, reply, sink);
         case MessageKind::write:
-            KVILT_TRY(write({request.hinted_for, request.shard, request.key, request.fence_epoch}, *request.cell,
-                            request.sync));
+            KVILT_TRY(
+                write({request.hinted_for, request.shard, request.key, request.fence_epoch}, *request.cell, request));
             sink.reply(reply);
             return {};
         default:
@@ -139,13 +141,17 @@ private:
         return failure(Errc::unavailable, "serve", "this node is still receiving the shard");
     }
 
+    static engine::SyncBy sync_by(const Message& message) noexcept {
+        return message.sync_deferred ? engine::SyncBy::caller : engine::SyncBy::commit;
+    }
+
     // Writes to this node's own replica, or stores a hint if `to` names another node.
-    [[gnu::always_inline]] Result<void> write(const HintKey& to, const Cell& cell, bool sync) {
+    [[gnu::always_inline]] Result<void> write(const HintKey& to, const Cell& cell, const Message& request) {
         KVILT_TRY(check_stamp<C>(cell));
         KVILT_TRY(coordinator_.observe(C::time(cell)));
-        const bool safe = P::durable && sync;
+        const bool safe = P::durable && request.sync;
         if (to.node != no_node && to.node != coordinator_.self())
-            return hints_.store_hint(to, cell, coordinator_.wall_us(), safe);
+            return hints_.store_hint(to, cell, coordinator_.wall_us(), safe, sync_by(request));
         KVILT_TRY_ASSIGN(fresh, replica_store_.write(to.shard, to.key, cell, safe, to.fence_epoch));
         if (!fresh) superseded_writes_.fetch_add(1);
         return {};
@@ -167,7 +173,9 @@ private:
             return C::write(present, request.context, stamp, request.write_kind, request.payload, scratch);
         };
         if (request.hinted_for == no_node) {
-            KVILT_TRY(replica_store_.update(request.shard, request.key, make, safe, result, request.fence_epoch));
+            reply.sync_deferred = request.sync_deferred && P::durable && replica_store_.engine().syncs({.sync = safe});
+            KVILT_TRY(replica_store_.update(request.shard, request.key, make, safe, result, request.fence_epoch,
+                                            sync_by(reply)));
         } else {
             KVILT_TRY(metadata_.reserve_fallback_incarnations());
             KVILT_TRY(hints_.update({request.hinted_for, request.shard, request.key, request.fence_epoch}, make,

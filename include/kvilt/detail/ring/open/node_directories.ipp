@@ -81,8 +81,8 @@ KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node, const MemberT
 }
 
 KVILT_DECL bool NodeDirectories::is_file_of_node(const std::string& name) noexcept {
-    for (const char* begin :
-         {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK", "LINEAGE", "ballast"})
+    for (const char* begin : {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK",
+                              "LINEAGE", "ballast", "latency-probe"})
         if (name.starts_with(begin)) return true;
     return MembersFile::is_its_name(name) || name.starts_with(engine::NodeOwner::file_name);
 }

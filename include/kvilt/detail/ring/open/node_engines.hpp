@@ -4,6 +4,7 @@
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/ring/in_parallel.hpp>
+#include <kvilt/detail/ring/isolation/node_disks.hpp>
 #include <kvilt/detail/ring/open/members_file.hpp>
 #include <kvilt/detail/ring/open/node_directories.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
@@ -64,6 +65,20 @@ public:
         return {};
     }
 
+    // Makes the engines that are opened from now on use isolated disks.
+    Result<std::shared_ptr<NodeDisks>> isolate_disks(const replication::SlowDiskOptions& options)
+        requires P::on_disk
+    {
+        KVILT_TRY_ASSIGN(shared, files().open_directory(disk_.directory));
+        return disks_ = std::make_shared<NodeDisks>(std::move(shared), options);
+    }
+    // Fails while a stuck call may still change the node's files.
+    Result<void> check_not_hung(NodeId node) const {
+        if constexpr (P::Threads::many && P::on_disk)
+            if (disks_ != nullptr) return disks_->check_not_hung(files().absolute(directory_of(node)));
+        return {};
+    }
+
     // `fresh`: creates an engine, where there must be none.
     Result<std::unique_ptr<Engine>> open_engine(NodeId node, bool fresh) const {
         engine::OptionsOf<P> options = options_;
@@ -72,10 +87,14 @@ public:
             if (options.log.spare_bytes_max != 0) options.reserve_users = reserve_users_;
         if constexpr (P::on_disk) {
             if (fresh && exists_already_) KVILT_TRY(directories_.check_parent(node));
+            KVILT_TRY(check_not_hung(node));
             KVILT_TRY(directories_.owner(node).check());
-            auto engine = Engine::open(options, directory_of(node), disk_.environment);
+            Environment environment = disk_.environment;
+            KVILT_TRY_ASSIGN(isolated, isolated_file_system(node));
+            if (isolated != nullptr) environment.files = isolated.get(); // the engine opens a file system of its own
+            auto engine = Engine::open(options, directory_of(node), environment);
             if (!engine && engine.error() == Errc::full && files().remove(directory_of(node) + "/ballast"))
-                engine = Engine::open(options, directory_of(node), disk_.environment); // after a crash on a full disk
+                engine = Engine::open(options, directory_of(node), environment); // after a crash on a full disk
             if (engine && fresh) KVILT_TRY(directories_.owner(node).claim());
             if (!engine && !fresh && engine.error() == Errc::not_found)
                 return failure(Errc::not_found, "open node",
@@ -257,6 +276,7 @@ protected:
     Environment environment_;
     [[no_unique_address]] engine::StoreDirectoryOf<P> disk_{};
     NodeDirectories directories_{};
+    std::shared_ptr<NodeDisks> disks_{}; // null unless the ring isolates its disks
     std::shared_ptr<engine::ReserveUsers> reserve_users_ = std::make_shared<engine::ReserveUsers>(0U);
     std::string left_behind_{};                   // see NodeDirectories::follow_former_nodes
     bool exists_already_ = false;                 // the ring is not new
@@ -265,6 +285,13 @@ protected:
     std::vector<std::optional<Error>> down_reason_{};
 
 private:
+    // Returns null unless the ring isolates its disks.
+    Result<std::unique_ptr<FileSystem>> isolated_file_system([[maybe_unused]] NodeId node) const {
+        if constexpr (P::Threads::many && P::on_disk)
+            if (disks_ != nullptr) return disks_->file_system_for(files().absolute(directory_of(node)));
+        return std::unique_ptr<FileSystem>();
+    }
+
     static Error incomplete_error(NodeId node) {
         return {Errc::not_found, 0, "open node",
                 "node " + std::to_string(node.number) +

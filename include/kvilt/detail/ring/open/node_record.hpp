@@ -20,6 +20,7 @@ struct NodeRecord {
     std::optional<Error> down_reason{};      // if the node could not be started
     std::uint64_t down_since_us = 0;         // of a node that is down
     bool stopped = false;                    // the operator has stopped it, so only he starts it again
+    bool stalled = false;                    // it is down because its disk was fenced, and restarts by itself
     std::uint64_t runs = 0;                  // how often it was started
     std::uint64_t doubts = 0;                // how many there were
     std::uint64_t settled_doubts = 0;        // those before the last comparison with all other replicas
@@ -43,6 +44,7 @@ struct RingUpkeep {
     typename Threads::template Atomic<std::uint32_t> changes{0};   // of the members: calls that are under way
     // Maintenance and changes of the members hold it for one piece of work, and lock it before the operator's mutex.
     [[no_unique_address]] typename Threads::Mutex members_mutex{};
+    [[no_unique_address]] typename Threads::Mutex scheduler_mutex{}; // guards the creation of `maintenance`
 
     // Waits for the thread that maintains the ring.
     void end() {

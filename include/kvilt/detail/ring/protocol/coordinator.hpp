@@ -27,6 +27,15 @@ public:
     void reply(const Message&) override {}
 };
 
+// Is told about followers that lack writes, and has them caught up later.
+class LagObserver {
+public:
+    virtual void note_lagging(NodeId follower) = 0;
+
+protected:
+    ~LagObserver() = default;
+};
+
 // The clock of a conflict policy's stamps. Policies without times in their stamps get a hybrid clock.
 template <ConflictPolicy C>
 struct ClockOf {
@@ -72,11 +81,20 @@ public:
     ElectionLocks<Threads>* election_locks() const noexcept { return election_locks_; }
     void set_election_locks(ElectionLocks<Threads>* locks) noexcept { election_locks_ = locks; }
 
-    bool alive(NodeId node) const {
-        if (node == self_) return true;
-        if (!network_.connected(self_, node)) return false;
-        return failure_detector_ == nullptr || !failure_detector_->suspects(node);
+    [[gnu::always_inline]] Liveness liveness(NodeId node) const {
+        if (node != self_ && !network_.connected(self_, node)) return Liveness::dead;
+        const Liveness believed = failure_detector_ == nullptr ? Liveness::alive : failure_detector_->liveness(node);
+        return node == self_ && believed == Liveness::dead ? Liveness::alive : believed;
     }
+    bool alive(NodeId node) const { return liveness(node) != Liveness::dead; } // includes suspects
+    bool suspects(NodeId node) const { return liveness(node) == Liveness::suspect; }
+
+    // See Network::is_concurrent().
+    bool is_concurrent() const { return network_.is_concurrent(); }
+
+    // Null unless the ring catches up lagging followers in the background.
+    LagObserver* lag_observer() const noexcept { return lag_observer_; }
+    void set_lag_observer(LagObserver* observer) noexcept { lag_observer_ = observer; }
 
     WriteStamp stamp() { return {self_, incarnation_, clock_.now(wall_us())}; } // never returns the same stamp twice
 
@@ -154,6 +172,7 @@ private:
     bool stamps_have_times_;
     const FailureDetector* failure_detector_ = nullptr;
     ElectionLocks<Threads>* election_locks_ = nullptr;
+    LagObserver* lag_observer_ = nullptr;
     typename Threads::template Atomic<std::uint64_t> wall_seen_us_{0};
     typename Threads::template Atomic<std::uint64_t> fence_epoch_{0};
     typename Threads::template Atomic<std::uint64_t> operations_; // below 2^48: see Operation::phases
@@ -170,7 +189,7 @@ public:
     using Partition = Partition_;
     using Replication = Replication_;
     using Conflict = Conflict_;
-    using Mutex = typename Threads::Mutex;
+    using Mutex = TurnMutex<Threads>;
     static constexpr bool has_leader = Replication::kind == ReplicationKind::leader;
     using Placement = typename PlacementOf<Partition, Replication>::type;
 

@@ -1,17 +1,26 @@
-// Tells a coordinator which nodes are probably down.
+// Tells a coordinator which nodes are probably slow or down.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/ring/gossip/peer_state.hpp>
+#include <kvilt/ring/node_status.hpp>
 
 namespace kvilt::cluster {
 
-// Coordinators avoid suspected nodes. Only a hint: correctness never depends on it.
+// Coordinators send nothing to a dead node. They still send writes to a suspect, but rely on it only if they have no
+// alternative, so a false suspicion never fails a request. Safety does not depend on any of these answers.
 class FailureDetector {
 public:
-    virtual bool suspects(NodeId node) const = 0;
+    virtual Liveness liveness(NodeId node) const = 0;
 
 protected:
     ~FailureDetector() = default;
 };
+
+// A node that nobody has mentioned yet gets the benefit of the doubt.
+constexpr Liveness liveness_of(PeerStatus status) noexcept {
+    if (status <= PeerStatus::alive) return Liveness::alive;
+    return status == PeerStatus::suspect ? Liveness::suspect : Liveness::dead;
+}
 
 } // namespace kvilt::cluster

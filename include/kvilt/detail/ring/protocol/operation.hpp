@@ -19,6 +19,8 @@ public:
     virtual ~Operation() = default;
 
     virtual void start() = 0;
+    // Replies are late, but may still arrive: asks other nodes where that helps. May be called any number of times.
+    virtual void hedge() {}
     virtual void retry() {}
     virtual void expire() = 0;
 

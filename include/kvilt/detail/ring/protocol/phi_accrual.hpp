@@ -29,7 +29,7 @@ struct PhiOptions {
 // is running; within one process that is known. Thread-safe under threads::Many. `clock` must outlive the detector,
 // which reads its monotonic time.
 template <ThreadsTag Threads = threads::One>
-class PhiAccrual final : public FailureDetector {
+class PhiAccrual {
 public:
     PhiAccrual(std::size_t nodes, const Clock& clock, const PhiOptions& options = {})
         : options_(options), clock_(clock),
@@ -57,7 +57,7 @@ public:
         return phi(nodes_[of.number], silence_us(nodes_[of.number]));
     }
 
-    bool suspects(NodeId node) const override { return phi(node) > options_.phi_max; }
+    bool suspects(NodeId node) const { return phi(node) > options_.phi_max; }
 
 private:
     struct Node {

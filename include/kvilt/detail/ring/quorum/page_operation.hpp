@@ -54,9 +54,10 @@ public:
         if (!plan) return finish(std::unexpected(std::move(plan).error()));
         needed_ = plan->needed;
         syncs_ = plan->write_back;
-        ask(replicas_.to_ask(needed_));
+        for (const bool even_suspects : {false, true}) ask(replicas_.to_ask(needed_), even_suspects);
     }
-    void retry() override { ask(copies); }
+    void hedge() override { retry(); }
+    void retry() override { ask(copies, true); }
     void expire() override {
         fail(Errc::unavailable, "scan",
              std::to_string(replicas_.counted(replies_.size())) + " of " + std::to_string(needed_) +
@@ -113,12 +114,13 @@ private:
     using State = typename Replicas::State;
 
     // Asks more replicas until `count` have answered or are expected to.
-    void ask(std::size_t count) {
+    void ask(std::size_t count, bool even_suspects) {
         for (auto& target : replicas_.targets()) {
             if constexpr (has_deadlines<C>)
                 if (tells_tombstones_) return;
             if (done() || replicas_.count(State::asked) + replicas_.count(State::answered) >= count) return;
             if (target.state != State::idle || !coordinator_.alive(target.replica)) continue;
+            if (!even_suspects && coordinator_.suspects(target.replica)) continue;
             Message page{.kind = MessageKind::read_page,
                          .placement_version = placement_version_,
                          .fence_epoch = fence_epoch_,

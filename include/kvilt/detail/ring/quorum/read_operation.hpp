@@ -49,10 +49,15 @@ public:
         Message read = read_message();
         std::size_t expected = 0;
         for (auto& target : replicas_.targets())
-            if (target.replica == coordinator_.self()) expected += ask(read, target, target.replica);
-        for (auto& target : replicas_.targets())
-            if (expected < replicas_.to_ask(plan_->needed) && target.state == State::idle && target.alive)
+            if (target.replica == coordinator_.self() && !target.is_suspect)
                 expected += ask(read, target, target.replica);
+        const std::size_t wanted = replicas_.to_ask(plan_->needed);
+        for (bool any = false; expected < wanted; any = true) { // suspects come last
+            for (auto& target : replicas_.targets())
+                if (expected < wanted && target.state == State::idle && target.alive && (any || !target.is_suspect))
+                    expected += ask(read, target, target.replica);
+            if (any) break;
+        }
         asking_ = false;
         proceed();
     }
@@ -65,19 +70,8 @@ public:
             take_acknowledgement(message);
     }
 
-    // Asks all replicas that have not been asked yet, and then fallback nodes if the plan allows them.
-    void retry() override {
-        if (done() || phase_ != Phase::read) return;
-        asking_ = true;
-        Message read = read_message();
-        for (auto& target : replicas_.targets())
-            if (target.state == State::idle && coordinator_.alive(target.replica)) ask(read, target, target.replica);
-        if (plan_->uses_fallback_nodes)
-            for (auto& target : replicas_.targets())
-                if (target.state != State::answered && !asked_fallback(target)) ask_fallback(read, target);
-        asking_ = false;
-        proceed();
-    }
+    void hedge() override { ask_others(false); }
+    void retry() override { ask_others(true); }
 
     void expire() override {
         if (done()) return;
@@ -130,12 +124,37 @@ private:
             if (!replicas_.includes(node) && coordinator_.alive(node)) return void(ask(read, target, node));
     }
 
+    // Asks the remaining replicas, and then fallback nodes if the plan allows them. A fallback node rarely has the key,
+    // so it does not replace a replica that is merely late, unless `gives_up` is set.
+    void ask_others(bool gives_up) {
+        if (done() || phase_ != Phase::read) return;
+        asking_ = true;
+        Message read = read_message();
+        for (auto& target : replicas_.targets())
+            if (target.state == State::idle && coordinator_.alive(target.replica)) ask(read, target, target.replica);
+        if (plan_->uses_fallback_nodes && (gives_up || count_dependable() < plan_->needed))
+            for (auto& target : replicas_.targets())
+                if (target.state != State::answered && !asked_fallback(target) && (gives_up || !is_dependable(target)))
+                    ask_fallback(read, target);
+        asking_ = false;
+        proceed();
+    }
+    bool is_dependable(const Target& target) const {
+        return target.state == State::answered ||
+               (target.state == State::asked && !coordinator_.suspects(target.asked));
+    }
+    std::size_t count_dependable() {
+        std::size_t count = 0;
+        for (const Target& target : replicas_.targets()) count += is_dependable(target);
+        return count;
+    }
+
     void on_reply(const Message& message) {
         Target* target = replicas_.record_reply(message.from, !message.error);
         if (target == nullptr) return;
         if (message.error) {
             damage_ = damage_ || *message.error == Errc::corruption;
-            if (!asking_) retry();
+            if (!asking_) ask_others(!coordinator_.is_concurrent());
             return;
         }
         ++summary_.replies;

@@ -4,6 +4,7 @@
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/replication/concept.hpp>
+#include <kvilt/ring/node_status.hpp>
 
 #include <array>
 #include <span>
@@ -20,7 +21,8 @@ public:
         NodeId replica{};
         NodeId asked = no_node; // the replica itself, or the fallback node in its place
         State state = State::idle;
-        bool alive = false; // what the coordinator believed when the operation began
+        bool alive = false;      // what the coordinator believed when the operation began
+        bool is_suspect = false; // implies `alive`
     };
 
     explicit ReplicaSet(std::span<const NodeId> replicas) {
@@ -44,7 +46,11 @@ public:
     template <class Coordinator>
     std::size_t count_alive(const Coordinator& coordinator) {
         std::size_t alive = 0;
-        for (Target& target : targets_) alive += target.alive = coordinator.alive(target.replica);
+        for (Target& target : targets_) {
+            const Liveness liveness = coordinator.liveness(target.replica);
+            alive += target.alive = liveness != Liveness::dead;
+            target.is_suspect = liveness == Liveness::suspect;
+        }
         return alive;
     }
 

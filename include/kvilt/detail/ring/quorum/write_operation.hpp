@@ -62,7 +62,7 @@ public:
 
     void reply(const Message& message) override {
         coordinator_.learn_from(message);
-        switch (static_cast<Phase>(phase_of(message))) {
+        switch (static_cast<Phase>(phase_of(message) % 4)) {
         case Phase::versions:
             return take_version(message);
         case Phase::update:
@@ -70,6 +70,15 @@ public:
         case Phase::write:
             return take_acknowledgement(message);
         }
+    }
+
+    // Sends the write to fallback nodes for the suspects among the replicas, if the plan allows that.
+    void hedge() override {
+        if (done() || phase_ != Phase::write || !plan_->uses_fallback_nodes) return;
+        Message write = write_message();
+        for (auto& target : replicas_.targets())
+            if (target.state == State::asked && target.asked == target.replica && coordinator_.suspects(target.replica))
+                write_to_fallback(write, target);
     }
 
     // Sends the write to fallback nodes for replicas that have not answered, if the plan allows that.
@@ -86,7 +95,7 @@ public:
         // was written. But a request that arrived twice may have been carried out before its second copy was refused,
         // and a hint may have been stored.
         if (phase_ == Phase::write && refusal_ && *refusal_ != Errc::unavailable && written_.replicas == 0 &&
-            replicas_.count(State::asked) == 0)
+            replicas_.count(State::asked) == 0 && !updater_must_sync_)
             return fail(*refusal_, "write", "every reachable replica rejected the write: " + why_refused_);
         const std::string so_far = std::to_string(replicas_.counted(written_.replicas)) + " of " +
                                    std::to_string(plan_->needed) + " required nodes responded";
@@ -104,6 +113,8 @@ public:
 
 private:
     enum class Phase : std::uint8_t { versions, update, write };
+    // The update that no replica may decline has its own tag, so that a duplicate of an earlier refusal is ignored.
+    static constexpr unsigned last_update_phase = 4 + static_cast<unsigned>(Phase::update);
     using Replicas = typename ReplicaSetsOf<R>::ForWrite;
     using State = typename Replicas::State;
     using Target = typename Replicas::Target;
@@ -151,15 +162,15 @@ private:
 
     // ---- update
 
-    // Asks only one replica, because a second one might make a different cell.
+    // Asks only one replica at a time, because a second one would make a different cell. Once a replica has accepted
+    // the request, the write depends on it. So where requests can wait in queues, each replica may decline in turn, and
+    // the one that accepts leaves its sync to the next phase, in which any W replicas suffice.
     void begin_update() {
         phase_ = Phase::update;
-        NodeId chosen = no_node;
-        for (const bool complete : {true, false}) // a replica that is still receiving the shard refuses
-            for (const auto& target : replicas_.targets())
-                if (target.alive && coordinator_.placement().may_lack(shard_, target.replica) != complete &&
-                    (chosen == no_node || (complete && target.replica == coordinator_.self())))
-                    chosen = target.replica;
+        const bool is_concurrent = coordinator_.is_concurrent();
+        NodeId chosen = is_concurrent ? choose_updater(true) : no_node;
+        const bool may_decline = chosen != no_node;
+        if (chosen == no_node) chosen = choose_updater(false);
         NodeId hinted_for = no_node;
         if (chosen == no_node && plan_->uses_fallback_nodes) {
             hinted_for = replicas_.targets().front().replica;
@@ -169,20 +180,49 @@ private:
         Message ask = message(MessageKind::update, Phase::update);
         ask.hinted_for = hinted_for;
         ask.write_kind = request_.kind;
+        ask.sync_deferred = is_concurrent && hinted_for == no_node;
+        ask.only_if_ready = may_decline;
         ask.context = request_.context;
         ask.payload = request_.value;
+        if (!may_decline && is_concurrent) ask.operation = tag(last_update_phase);
+        update_tag_ = ask.operation;
         updater_ = chosen;
         sent_ = true; // even if the reply is lost
         coordinator_.send(ask, chosen, *this);
     }
 
+    // Prefers a replica that has the whole shard, then one that is not suspect, and then the coordinator's own. With
+    // `only_ready`, it considers only complete replicas that are not suspect and have not declined.
+    NodeId choose_updater(bool only_ready) {
+        NodeId chosen = no_node;
+        int best = -1;
+        for (const auto& target : replicas_.targets()) {
+            if (!target.alive) continue;
+            const bool complete = !coordinator_.placement().may_lack(shard_, target.replica);
+            if (only_ready && (!complete || target.is_suspect || target.state == State::failed)) continue;
+            const int rank =
+                4 * complete + 2 * !target.is_suspect + (complete && target.replica == coordinator_.self());
+            if (rank <= best) continue;
+            best = rank;
+            chosen = target.replica;
+        }
+        return chosen;
+    }
+
     [[gnu::noinline]] void take_update(const Message& message) {
-        if (phase_ != Phase::update || done() || message.from != updater_) return;
+        if (phase_ != Phase::update || done() || message.from != updater_ || message.operation != update_tag_) return;
+        if (message.is_busy && phase_of(message) != last_update_phase) {
+            for (auto& target : replicas_.targets())
+                if (target.replica == updater_) target.state = State::failed;
+            sent_ = false;
+            return begin_update();
+        }
         if (message.error) return finish_with(message, "write");
         if (!message.cell)
             return fail(Errc::corruption, "write", "a replica's response to an update contains no value");
         answered_.assign(*message.cell);
         cell_ = answered_.cell();
+        updater_must_sync_ = message.sync_deferred;
         write_to_all();
     }
 
@@ -200,7 +240,7 @@ private:
         replicas_.reset();
         Message write = write_message();
         for (auto& target : replicas_.targets()) {
-            if (target.replica == updater_) {
+            if (target.replica == updater_ && !updater_must_sync_) {
                 replicas_.ask(target, target.replica);
                 replicas_.record_reply(target.replica, true);
                 ++written_.replicas;
@@ -233,7 +273,7 @@ private:
         if (plan_->uses_fallback_nodes)
             node == no_node ? void() : write_to(write, target, node);
         else
-            send_hint(target, node == no_node ? first_alive_replica() : node);
+            send_hint(target, node == no_node ? first_other_replica(target) : node);
     }
 
     // Whoever takes the place of a dead replica gets the write from the others.
@@ -242,28 +282,39 @@ private:
         Message hint = write_message();
         hint.operation = 0;
         hint.hinted_for = target.replica;
+        hint.sync_deferred = target.alive; // another sync for each write would slow down the replicas that keep up
         IgnoredReplies ignored;
         sent_ = true; // the hint may be delivered later
         written_.hints += coordinator_.send(hint, keeper, ignored);
     }
 
-    NodeId first_alive_replica() {
-        for (const auto& target : replicas_.targets())
-            if (target.alive) return target.replica;
-        return no_node;
+    // Both prefer nodes that are not suspect.
+    NodeId first_other_replica(const Target& besides) {
+        NodeId suspect = no_node;
+        for (const auto& target : replicas_.targets()) {
+            if (!target.alive || &target == &besides) continue;
+            if (!target.is_suspect) return target.replica;
+            if (suspect == no_node) suspect = target.replica;
+        }
+        return suspect;
     }
-
     NodeId first_fallback() {
+        NodeId suspect = no_node;
         if (coordinator_.placement().nodes() == copies) return no_node;
-        for (const NodeId node : coordinator_.placement().fallback_nodes(shard_))
-            if (!replicas_.includes(node) && coordinator_.alive(node)) return node;
-        return no_node;
+        for (const NodeId node : coordinator_.placement().fallback_nodes(shard_)) {
+            if (replicas_.includes(node)) continue;
+            const Liveness liveness = coordinator_.liveness(node);
+            if (liveness == Liveness::alive) return node;
+            if (liveness == Liveness::suspect && suspect == no_node) suspect = node;
+        }
+        return suspect;
     }
 
     void take_acknowledgement(const Message& message) {
         if (phase_ != Phase::write) return;
-        const Target* target = replicas_.record_reply(message.from, !message.error);
+        Target* const target = replicas_.record_reply(message.from, !message.error);
         if (target == nullptr) return;
+        if (message.is_busy) return hand_off(*target);
         if (message.error) {
             if (!refusal_) why_refused_ = message.payload;
             if (!refusal_) refusal_ = message.error;
@@ -273,6 +324,12 @@ private:
         written_.hints += hint;
         if (!hint || plan_->uses_fallback_nodes) ++written_.replicas;
         conclude();
+    }
+
+    // The replica's queue is full, so it is treated as if it were down.
+    [[gnu::noinline]] void hand_off(Target& target) {
+        Message write = write_message();
+        if (target.asked == target.replica) write_to_fallback(write, target);
     }
 
     void conclude() {
@@ -292,6 +349,8 @@ private:
     Result<WritePlan> plan_;
     Phase phase_ = Phase::versions;
     NodeId updater_ = no_node;
+    std::uint64_t update_tag_ = 0;
+    bool updater_must_sync_ = false; // it has the cell, but counts only after it has acknowledged it as a write
     bool sent_ = false;
     bool asking_ = false;
     std::optional<Errc> refusal_{}; // the first one

@@ -2,10 +2,10 @@
 // NetworkModel dictates. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/ring/protocol/owned_message.hpp>
 #include <kvilt/env/network.hpp>
 #include <kvilt/testing/sim/event_hash.hpp>
 #include <kvilt/testing/sim/network.hpp>
-#include <kvilt/testing/sim/owned_message.hpp>
 
 #include <functional>
 #include <memory>
@@ -14,6 +14,8 @@
 
 /// @cond
 namespace kvilt::sim {
+
+using cluster::OwnedMessage;
 
 // A node that serves requests and also receives the replies to its own requests.
 class RingEndpoint : public Endpoint {

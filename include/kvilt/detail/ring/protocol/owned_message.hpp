@@ -1,4 +1,4 @@
-// A Message that owns its bytes, so that it can stay in flight in a simulated network. See docs/design/testing.md.
+// A Message that owns its bytes, so that it can wait in a queue or in a simulated network.
 #pragma once
 
 #include <kvilt/env/message.hpp>
@@ -6,8 +6,7 @@
 #include <string>
 #include <utility>
 
-/// @cond
-namespace kvilt::sim {
+namespace kvilt::cluster {
 
 // Not copyable, because the message points into the other fields.
 class OwnedMessage {
@@ -51,5 +50,4 @@ private:
     std::string value_{};
 };
 
-} // namespace kvilt::sim
-/// @endcond
+} // namespace kvilt::cluster

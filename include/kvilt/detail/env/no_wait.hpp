@@ -1,0 +1,82 @@
+// Lets a thread call an engine on the condition that the call does not wait for the device.
+// docs/decisions/0075-requests-finish-at-their-quorum.md
+//
+// A ring tries each request on the client's own thread first, and hands it to a thread of the node only if it would
+// wait. Code that is about to wait for a device, or for a lock whose owner may be doing so, asks NoWait::is_active().
+//
+// 1. If it is active, that code fails with would_wait() instead, before it has changed anything.
+// 2. The request is later repeated from its beginning, so nothing may fail that way once its record has been appended.
+#pragma once
+
+#include <kvilt/core/result.hpp>
+
+#include <cerrno>
+#include <sched.h>
+#include <utility>
+
+namespace kvilt::detail {
+
+// Forbids the current thread to wait while it exists. Scopes may be nested.
+class NoWait {
+public:
+    // A buffered write normally only copies to the page cache, so it counts as waiting only if `is_durable` says that
+    // the request has to wait for a sync anyway.
+    explicit NoWait(bool is_durable) noexcept : is_durable_(is_durable), outer_(std::exchange(current_, this)) {}
+    NoWait(const NoWait&) = delete;
+    NoWait& operator=(const NoWait&) = delete;
+    ~NoWait() { current_ = outer_; }
+
+    static bool is_active() noexcept { return current_ != nullptr; }
+    static bool writes_on_this_thread() noexcept { return current_ != nullptr && !current_->is_durable_; }
+
+    // Returns true if `error` came from would_wait(). The caller must then drop the error instead of reporting it,
+    // because the owner of the scope will repeat the request.
+    static bool absorb(const Error& error) noexcept { return is_refusal(error) && (current_->must_repeat_ = true); }
+    static bool is_refusal(const Error& error) noexcept { return current_ != nullptr && error.os_code == EWOULDBLOCK; }
+    bool must_repeat() const noexcept { return must_repeat_; }
+
+private:
+    static inline constinit thread_local NoWait* current_ = nullptr;
+
+    bool is_durable_;
+    mutable bool must_repeat_ = false;
+    NoWait* outer_;
+};
+
+[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> would_wait() {
+    return std::unexpected(Error{Errc::unavailable, EWOULDBLOCK, "wait"});
+}
+
+// Locks `mutex` and returns true. Within a NoWait scope, returns false instead if the mutex stays locked for longer
+// than work in memory takes.
+template <class Mutex>
+[[nodiscard]] bool lock_unless_stuck(Mutex& mutex) {
+    if (!NoWait::is_active()) return mutex.lock(), true;
+    for (int attempts = 0; attempts < 100; ++attempts, ::sched_yield())
+        if (mutex.try_lock()) return true;
+    return false;
+}
+
+// Tells a thread's owner when the thread has applied a write and is about to wait for its sync.
+class SyncObserver {
+public:
+    SyncObserver() noexcept : outer_(std::exchange(current_, this)) {}
+    SyncObserver(const SyncObserver&) = delete;
+    SyncObserver& operator=(const SyncObserver&) = delete;
+
+    static void notify() noexcept {
+        if (current_ != nullptr) current_->before_sync();
+    }
+
+protected:
+    ~SyncObserver() { current_ = outer_; }
+
+    virtual void before_sync() noexcept = 0;
+
+private:
+    static inline constinit thread_local SyncObserver* current_ = nullptr;
+
+    SyncObserver* outer_;
+};
+
+} // namespace kvilt::detail

@@ -1,0 +1,81 @@
+// The file system of one node's engine, whose calls go through a NodeDisk.
+#pragma once
+
+#include <kvilt/detail/ring/isolation/isolated_file.hpp>
+
+namespace kvilt::cluster {
+
+// Passes calls on paths outside the node's directory straight through, so that a slow backup target is not mistaken for
+// a slow node.
+class IsolatedFileSystem final : public FileSystem {
+public:
+    IsolatedFileSystem(std::shared_ptr<NodeDisk> disk, std::shared_ptr<FileSystem> files)
+        : disk_(std::move(disk)), files_(std::move(files)) {}
+
+    const std::shared_ptr<NodeDisk>& disk() const noexcept { return disk_; }
+
+    Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override {
+        if (!is_within(path, disk_->directory())) return files_->open(path, mode);
+        KVILT_TRY_ASSIGN(file, run(path, [path, mode](FileSystem& files) { return files.open(path, mode); }));
+        return std::unique_ptr<File>(new IsolatedFile(disk_, std::move(file)));
+    }
+    Result<void> remove(const std::string& path) override {
+        return run(path, [path](FileSystem& files) { return files.remove(path); });
+    }
+    Result<void> rename(const std::string& from, const std::string& to) override {
+        return run(from, [from, to](FileSystem& files) { return files.rename(from, to); });
+    }
+    Result<void> link(const std::string& from, const std::string& to) override {
+        return run(from, [from, to](FileSystem& files) { return files.link(from, to); });
+    }
+    Result<std::vector<std::string>> list(const std::string& directory) const override {
+        return run(directory, [directory](FileSystem& files) { return files.list(directory); });
+    }
+    Result<void> create_directory(const std::string& path) override {
+        return run(path, [path](FileSystem& files) { return files.create_directory(path); });
+    }
+    Result<void> sync_directory(const std::string& path) override {
+        return run(path, [path](FileSystem& files) { return files.sync_directory(path); });
+    }
+
+    Result<std::unique_ptr<DirectoryLock>> lock(const std::string& directory, LockMode mode) override {
+        if (directory != disk_->directory()) return files_->lock(directory, mode);
+        KVILT_TRY_ASSIGN(held, run(directory, [=](FileSystem& files) { return files.lock(directory, mode); }));
+        if (mode == LockMode::exclusive) disk_->set_probe_target(files_);
+        return std::unique_ptr<DirectoryLock>(new Lock(disk_, std::move(held)));
+    }
+    Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const override {
+        if (!is_within(directory, disk_->directory())) return files_->open_directory(directory);
+        KVILT_TRY_ASSIGN(opened, run(directory, [=](FileSystem& files) { return files.open_directory(directory); }));
+        return std::unique_ptr<FileSystem>(new IsolatedFileSystem(disk_, std::move(opened)));
+    }
+
+    // The kernel answers these from its caches while the directory is in use.
+    Result<bool> exists(const std::string& path) const override { return files_->exists(path); }
+    std::string absolute(const std::string& path) const override { return files_->absolute(path); }
+    Result<FileId> identify(const std::string& path) const override { return files_->identify(path); }
+    std::uint64_t free_bytes(const std::string& directory) const override { return files_->free_bytes(directory); }
+
+private:
+    class Lock final : public DirectoryLock {
+    public:
+        Lock(std::shared_ptr<NodeDisk> disk, std::unique_ptr<DirectoryLock> held)
+            : disk_(std::move(disk)), held_(std::move(held)) {}
+        ~Lock() override { disk_->unlock_directory(std::move(held_)); }
+
+    private:
+        std::shared_ptr<NodeDisk> disk_;
+        std::unique_ptr<DirectoryLock> held_;
+    };
+
+    template <class Act>
+    auto run(const std::string& path, Act act) const -> std::invoke_result_t<Act&, FileSystem&> {
+        if (!is_within(path, disk_->directory())) return act(*files_);
+        return disk_->run(NodeDisk::CallKind::other, [files = files_, act = std::move(act)] { return act(*files); });
+    }
+
+    std::shared_ptr<NodeDisk> disk_;
+    std::shared_ptr<FileSystem> files_;
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,292 @@
+// Runs the calls to one node's disk on threads of their own, so that a caller can stop waiting for them.
+// docs/decisions/0075-requests-finish-at-their-quorum.md
+//
+// A thread that is stuck in the kernel cannot be cancelled, and keeps every lock that it holds. The I/O threads of this
+// class hold no locks and use no memory of the engine. A hung disk can therefore be *fenced*: all calls fail at once,
+// and the engine unwinds as it does after any I/O error.
+//
+// 1. A fence is permanent. To the files, it looks like a process crash with some system calls still in progress.
+// 2. A call owns everything that it uses, because it may outlive its caller, the engine and the ring.
+// 3. The lock on the directory is released only after the last call has returned, so that no late write can reach the
+//    files of the next engine.
+#pragma once
+
+#include <kvilt/detail/env/no_wait.hpp>
+#include <kvilt/detail/ring/isolation/steady_time.hpp>
+#include <kvilt/env/file_system.hpp>
+#include <kvilt/env/thread_executor.hpp>
+
+#include <array>
+#include <atomic>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kvilt::cluster {
+
+// The time in microseconds that a failure drill adds to each call that reaches the device.
+using InjectedDelay = std::atomic<std::uint64_t>;
+
+// Thread-safe. Must be owned by a shared_ptr, and shut_down() must be called before the last outside owner releases it.
+class NodeDisk : public std::enable_shared_from_this<NodeDisk> {
+public:
+    enum class CallKind : std::uint8_t {
+        sync,
+        buffered, // normally touches only the page cache, so drills do not delay it
+        other,
+    };
+
+    // A caller that runs a client's request fences the disk after waiting for `request_timeout_us`.
+    NodeDisk(std::string directory, std::shared_ptr<const InjectedDelay> delay_us, std::uint64_t request_timeout_us)
+        : directory_(std::move(directory)), delay_us_(std::move(delay_us)), request_timeout_us_(request_timeout_us) {}
+
+    const std::string& directory() const noexcept { return directory_; }
+
+    // Calls act(), which returns a Result, on an I/O thread. Fails with fenced_error() if the disk is fenced first.
+    template <class Act>
+    auto run(CallKind kind, Act act) -> decltype(act()) {
+        if (is_fenced()) return fenced_error();
+        const auto call = std::make_shared<CallOf<Act>>(kind, std::move(act));
+        if (!submit_and_wait(call)) return fenced_error();
+        if (!call->result) kvilt::detail::throw_bad_alloc(); // the only exception that a file system may throw
+        return std::move(*call->result);
+    }
+
+    // Destroys `file` on an I/O thread, even after a fence, because closing a file can wait for the device.
+    void dispose(std::shared_ptr<File> file) noexcept {
+        KVILT_TRY_BLOCK {
+            auto close = [file = std::move(file)] { return Result<void>(); };
+            submit_and_wait(std::make_shared<CallOf<decltype(close)>>(CallKind::buffered, std::move(close)));
+        }
+        KVILT_CATCH(...) {} // unwinding has closed the file
+    }
+
+    // Calls act() on this thread. If that gets stuck, the stall is measured, but a fence cannot end it.
+    template <class Act>
+    Result<void> run_inline(Act act) {
+        if (is_fenced()) return fenced_error();
+        struct Counted {
+            ~Counted() { disk.inline_ended_.fetch_add(1); }
+            NodeDisk& disk;
+        } const counted{*this};
+        inline_begun_.fetch_add(1);
+        return act();
+    }
+
+    // Lets probe() use the file system of the engine that has locked the directory.
+    void set_probe_target(std::shared_ptr<FileSystem> files) {
+        const std::lock_guard lock(mutex_);
+        probe_target_ = std::move(files);
+    }
+
+    // Starts measuring the disk in the background, unless it has synced within the last `interval_us`. The probe writes
+    // a file of its own: syncing a clean file may not reach the device, and syncing one of the engine's files could
+    // consume an error that the engine must see.
+    void probe(std::uint64_t interval_us) {
+        std::unique_lock lock(mutex_);
+        if (probe_target_ == nullptr || is_fenced() || !probe_.expired() || steady_us() < last_sync_us_ + interval_us)
+            return;
+        const auto write_and_sync = [files = probe_target_, path = directory_ + "/latency-probe"] {
+            (void)files->remove(path); // left behind by a crash
+            if (auto file = files->open(path, OpenMode::create); file && (*file)->write_at(0, "kvilt"))
+                (void)(*file)->sync();
+            return files->remove(path);
+        };
+        const auto call = std::make_shared<CallOf<decltype(write_and_sync)>>(CallKind::sync, write_and_sync);
+        probe_ = call;
+        (void)submit(call);
+    }
+
+    // Waits for the calls in progress, and releases `lock`. After a fence, the last of those calls releases it instead.
+    void unlock_directory(std::unique_ptr<DirectoryLock> directory_lock) noexcept {
+        std::unique_lock lock(mutex_);
+        probe_target_.reset();
+        idle_.wait(lock, [this] { return calls_.empty() || is_fenced(); });
+        if (!calls_.empty()) parked_lock_ = std::move(directory_lock);
+    }
+
+    struct Measurement {
+        std::uint64_t stalled_us = 0; // for how long the oldest call has made no progress
+        std::uint64_t latency_us = 0; // the median of the last syncs, or stalled_us if that is longer
+    };
+    // Call this regularly, because it notices a stuck inline call only by comparing two measurements.
+    Measurement measure() {
+        const std::lock_guard lock(mutex_);
+        const std::uint64_t now_us = steady_us();
+        const std::uint64_t ended = inline_ended_.load();
+        if (std::exchange(inline_seen_, ended) != ended || inline_begun_.load() == ended) inline_progress_us_ = now_us;
+        std::uint64_t since_us = inline_progress_us_;
+        for (const auto& call : calls_) // a large sync may take long on a healthy disk, which completes small ones
+            since_us = std::min(since_us, std::max(call->began_us, call->kind == CallKind::sync ? last_sync_us_ : 0));
+        auto sorted = sync_us_;
+        std::sort(sorted.begin(), sorted.end());
+        return {now_us - since_us, std::max(now_us - since_us, sorted[sorted.size() / 2])};
+    }
+
+    void fence() noexcept {
+        const std::lock_guard lock(mutex_);
+        fenced_.store(true);
+        for (const auto& call : calls_) call->ended.notify_one();
+        idle_.notify_all();
+    }
+    bool is_fenced() const noexcept { return fenced_.load(); }
+    // Whether calls from before the fence are still in progress.
+    bool is_hung() const {
+        const std::lock_guard lock(mutex_);
+        return is_fenced() && (!calls_.empty() || has_inline_call());
+    }
+    bool has_inline_call() const noexcept {
+        const std::uint64_t ended = inline_ended_.load();
+        return inline_begun_.load() != ended;
+    }
+    std::unexpected<Error> fenced_error() const {
+        return std::unexpected(Error{Errc::io, ETIMEDOUT, "wait for the disk", directory_});
+    }
+
+    // Ends the I/O threads. If one is stuck, they are detached instead, and end when their calls have returned.
+    void shut_down() noexcept {
+        std::unique_lock lock(mutex_);
+        idle_.wait(lock, [this] { return calls_.empty() || is_fenced(); });
+        const bool is_stuck = !calls_.empty();
+        stopping_ = true;
+        probe_target_.reset();
+        std::vector<std::thread> threads = std::move(threads_);
+        lock.unlock();
+        work_.notify_all();
+        for (std::thread& thread : threads) is_stuck ? thread.detach() : thread.join();
+    }
+
+private:
+    static constexpr std::size_t threads_max = 64;
+
+    struct Call {
+        explicit Call(CallKind of) : kind(of) {}
+        virtual ~Call() = default;
+        virtual void execute() noexcept = 0;
+
+        CallKind kind;
+        std::uint64_t began_us = steady_us();
+        bool has_ended = false;
+        std::condition_variable ended{};
+    };
+    template <class Act>
+    struct CallOf final : Call {
+        CallOf(CallKind of, std::remove_const_t<Act> given) : Call(of), act(std::move(given)) {}
+        void execute() noexcept override {
+            KVILT_TRY_BLOCK { result.emplace((*act)()); }
+            KVILT_CATCH(...) {}
+            act.reset(); // this may close a file
+        }
+
+        std::optional<std::remove_const_t<Act>> act;
+        std::optional<std::invoke_result_t<Act&>> result{};
+    };
+
+    // Requires the lock. Returns false if there is no I/O thread and none can be started.
+    bool submit(const std::shared_ptr<Call>& call) {
+        if (waiting_.size() >= idle_threads_ && threads_.size() < threads_max) {
+            KVILT_TRY_BLOCK {
+                threads_.reserve(threads_max);
+                threads_.push_back(kvilt::detail::start_thread([self = shared_from_this()] { self->work(); }));
+            }
+            KVILT_CATCH(...) {} // the existing threads take the call
+        }
+        if (threads_.empty()) return false;
+        calls_.reserve(calls_.size() + 1);
+        waiting_.push_back(call);
+        calls_.push_back(call);
+        work_.notify_one();
+        return true;
+    }
+
+    // Returns false if the disk was fenced before the call ended.
+    bool submit_and_wait(const std::shared_ptr<Call>& call) {
+        std::unique_lock lock(mutex_);
+        if (!submit(call)) {
+            lock.unlock();
+            call->execute();
+            return true;
+        }
+        const bool has_deadline = kvilt::detail::NoWait::is_active();
+        const std::uint64_t deadline_us = has_deadline ? call->began_us + request_timeout_us_ : ~std::uint64_t{0};
+        while (!call->has_ended && !is_fenced()) {
+            if (steady_us() < deadline_us) {
+                wait_until(call->ended, lock, deadline_us);
+                continue;
+            }
+            lock.unlock();
+            fence();
+            return false;
+        }
+        return call->has_ended;
+    }
+
+    void work() {
+        std::unique_lock lock(mutex_);
+        for (;;) {
+            ++idle_threads_;
+            work_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });
+            --idle_threads_;
+            if (waiting_.empty()) return;
+            const std::shared_ptr<Call> call = std::move(waiting_.front());
+            waiting_.pop_front();
+            lock.unlock();
+            if (call->kind != CallKind::buffered) delay(*call);
+            call->execute();
+            lock.lock();
+            finish(call);
+        }
+    }
+
+    // Reads the delay again and again, so that a drill can end a hang.
+    void delay(const Call& call) const {
+        constexpr std::uint64_t step_us = 10'000;
+        for (;;) {
+            const std::uint64_t wanted_us = delay_us_->load();
+            const std::uint64_t waited_us = wanted_us == 0 ? 0 : steady_us() - call.began_us;
+            if (waited_us >= wanted_us) return;
+            std::this_thread::sleep_for(std::chrono::microseconds(std::min(wanted_us - waited_us, step_us)));
+        }
+    }
+
+    void finish(const std::shared_ptr<Call>& call) {
+        if (call->kind == CallKind::sync) {
+            last_sync_us_ = steady_us();
+            sync_us_[syncs_++ % sync_us_.size()] = last_sync_us_ - call->began_us;
+        }
+        std::erase(calls_, call);
+        call->has_ended = true;
+        call->ended.notify_one();
+        if (!calls_.empty()) return;
+        parked_lock_.reset();
+        idle_.notify_all();
+    }
+
+    const std::string directory_;
+    const std::shared_ptr<const InjectedDelay> delay_us_;
+    const std::uint64_t request_timeout_us_;
+    std::atomic<bool> fenced_{false};
+    std::atomic<std::uint64_t> inline_begun_{0};
+    std::atomic<std::uint64_t> inline_ended_{0};
+
+    mutable std::mutex mutex_{}; // guards all of the following, and is never held during a call
+    std::condition_variable work_{};
+    std::condition_variable idle_{};
+    std::deque<std::shared_ptr<Call>> waiting_{};
+    std::vector<std::shared_ptr<Call>> calls_{}; // waiting or running
+    std::vector<std::thread> threads_{};
+    std::size_t idle_threads_ = 0;
+    bool stopping_ = false;
+    std::unique_ptr<DirectoryLock> parked_lock_{};
+    std::shared_ptr<FileSystem> probe_target_{};
+    std::weak_ptr<Call> probe_{};
+    std::array<std::uint64_t, 3> sync_us_{}; // the durations of the last syncs
+    std::size_t syncs_ = 0;
+    std::uint64_t last_sync_us_ = 0; // when the last sync ended
+    std::uint64_t inline_seen_ = 0;  // inline_ended_ at the last measurement
+    std::uint64_t inline_progress_us_ = steady_us();
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,25 @@
+// Real time, for threads that wait for each other. The clock of an Environment may be simulated, so it cannot do that.
+#pragma once
+
+#include <kvilt/core/duration.hpp>
+
+#include <algorithm>
+#include <condition_variable> // provides the clocks, and compiles faster than <chrono>
+#include <cstdint>
+#include <mutex>
+
+namespace kvilt::cluster {
+
+// Microseconds since an arbitrary point in the past.
+inline std::uint64_t steady_us() noexcept {
+    return to_us(Duration(std::chrono::steady_clock::now().time_since_epoch()));
+}
+
+// Waits for a notification, or until steady_us() reaches `until_us`. May return early.
+inline void wait_until(std::condition_variable& changed, std::unique_lock<std::mutex>& lock, std::uint64_t until_us) {
+    constexpr std::uint64_t wait_us_max = 1'000'000'000; // a longer wait could overflow the clock
+    if (const std::uint64_t now_us = steady_us(); now_us < until_us)
+        changed.wait_for(lock, std::chrono::microseconds(std::min(until_us - now_us, wait_us_max)));
+}
+
+} // namespace kvilt::cluster

@@ -1,0 +1,212 @@
+// Watches the disks of a ring in one process, and runs the gossip between its nodes.
+// docs/decisions/0075-requests-finish-at-their-quorum.md
+//
+// On each tick, the supervisor measures every disk, updates each node's DiskHealth, and runs each node's SWIM instance.
+// A node whose disk is slow reports itself as suspect. Requests avoid the nodes that most other nodes suspect.
+//
+// 1. The supervisor never waits for a disk, an engine or the request gate, so it keeps working while they are stuck.
+// 2. It fences a disk only if that disk is an outlier or its node is being stopped. If all disks stall together, as on
+// a
+//    shared device, crashing their nodes would gain nothing.
+#pragma once
+
+#include <kvilt/detail/env/in_process_network.hpp>
+#include <kvilt/detail/ring/gossip/swim_protocol.hpp>
+#include <kvilt/detail/ring/isolation/disk_health.hpp>
+#include <kvilt/detail/ring/isolation/isolated_node.hpp>
+#include <kvilt/detail/ring/isolation/node_disks.hpp>
+#include <kvilt/detail/ring/protocol/failure_detector.hpp>
+
+#include <list>
+
+namespace kvilt::cluster {
+
+// Thread-safe. The nodes, the disks and the network must outlive it.
+class Supervisor {
+    struct Waiter {
+        std::uint64_t since_us;
+        std::string directory;
+        std::uint64_t timeout_us;
+    };
+
+public:
+    Supervisor(Executor& executor, NodeDisks& disks, const kvilt::detail::InProcessNetwork& network,
+               const replication::SlowDiskOptions& options)
+        : disks_(disks), network_(network), options_(options), worker_(executor.start([this] { tick(); })) {
+        worker_->tick_every(tick_interval);
+    }
+
+    // Hold this lock while the network grows, and for add().
+    std::unique_lock<std::mutex> pause() { return std::unique_lock(mutex_); }
+    // Nodes must be added in the order of their numbers.
+    void add(IsolatedNode& node) { nodes_.push_back({.node = &node, .health = new_health()}); }
+
+    // Returns what `observer` has heard about `node`, or nothing if the gossip has not reached a verdict yet.
+    std::optional<Liveness> view(NodeId observer, NodeId node) const {
+        const std::lock_guard lock(mutex_);
+        if (observer.number >= nodes_.size() || !nodes_[observer.number].swim) return std::nullopt;
+        const PeerStatus status = nodes_[observer.number].swim->state(node).status;
+        if (status == PeerStatus::unknown) return std::nullopt;
+        return liveness_of(status);
+    }
+
+    static constexpr std::uint64_t impatient_timeout_us = 2'000'000;
+
+    // Marks work that holds up an operator or the clients while it waits for a disk. Does nothing without a supervisor.
+    class [[nodiscard]] Impatience {
+    public:
+        // Shortens the disk timeout of all running nodes to impatient_timeout_us.
+        explicit Impatience(Supervisor* supervisor) : Impatience(supervisor, {}, impatient_timeout_us) {}
+        // For a node that is being stopped: fences its disk after `timeout_us`, even if that is no outlier.
+        Impatience(Supervisor* supervisor, std::string directory, std::uint64_t timeout_us) : supervisor_(supervisor) {
+            if (supervisor_ == nullptr) return;
+            const std::lock_guard lock(supervisor_->mutex_);
+            waiter_ = supervisor_->waiters_.insert(supervisor_->waiters_.end(),
+                                                   {steady_us(), std::move(directory), timeout_us});
+        }
+        Impatience(const Impatience&) = delete;
+        Impatience& operator=(const Impatience&) = delete;
+        ~Impatience() {
+            if (supervisor_ == nullptr) return;
+            const std::lock_guard lock(supervisor_->mutex_);
+            supervisor_->waiters_.erase(waiter_);
+        }
+
+    private:
+        Supervisor* supervisor_;
+        std::list<Waiter>::iterator waiter_{};
+    };
+
+private:
+    static constexpr Duration tick_interval = 25ms;
+    static constexpr std::uint64_t probe_interval_us = 250'000;
+    // A waiter that is younger than this is probably not waiting for the stalled disk.
+    static constexpr std::uint64_t impatient_after_us = 500'000;
+    // The time that a restarted node has to refute the news of its death.
+    static constexpr std::uint64_t grace_us = 1'000'000;
+
+    struct Watched {
+        IsolatedNode* node;
+        DiskHealth health;
+        IsolatedNode::Run run{};
+        std::uint64_t started_us = 0;
+        NodeDisk::Measurement measured{};
+        std::optional<SwimProtocol> swim{}; // empty while the node is down
+    };
+
+    DiskHealth new_health() const { return DiskHealth({.latency_us_min = to_us(options_.latency_min)}); }
+
+    void tick() {
+        const std::lock_guard lock(mutex_);
+        const std::uint64_t now_us = steady_us();
+        follow_restarts(now_us);
+        judge_disks(now_us);
+        for (const auto& disk : disks_.all())
+            if (!disk->is_fenced() && must_fence(*disk, now_us)) disk->fence();
+        gossip(now_us);
+        for (std::uint32_t number = 0; number < nodes_.size(); ++number) {
+            const Watched& each = nodes_[number];
+            if (!each.swim) continue;
+            const bool is_slow = !each.swim->is_healthy();
+            const bool is_suspect = (is_slow || now_us - each.started_us > grace_us) && most_suspect(NodeId{number});
+            each.node->assess(each.run, {is_suspect, is_slow, each.measured.latency_us});
+        }
+    }
+
+    void follow_restarts(std::uint64_t now_us) {
+        std::vector<NodeId> running, started;
+        for (std::uint32_t number = 0; number < nodes_.size(); ++number) {
+            Watched& each = nodes_[number];
+            const std::uint64_t before = std::exchange(each.run, each.node->current_run()).number;
+            if (each.run.disk != nullptr) running.push_back(NodeId{number});
+            if (each.run.number == before) continue;
+            each.swim.reset();
+            if (each.run.disk != nullptr) started.push_back(NodeId{number});
+        }
+        for (const NodeId node : started) {
+            Watched& each = nodes_[node.number];
+            each.health = new_health();
+            each.started_us = now_us;
+            each.swim.emplace(node, SwimOptions::every(100ms), now_us, now_us).join(running, now_us);
+        }
+    }
+
+    // The latency that `disk` is compared with.
+    std::uint64_t typical_beside(const NodeDisk& disk) const {
+        std::vector<std::uint64_t> others_us;
+        for (const Watched& each : nodes_)
+            if (each.swim && each.run.disk->directory() != disk.directory())
+                others_us.push_back(each.measured.latency_us);
+        return typical_latency_us(std::move(others_us));
+    }
+
+    // Healthy disks are never probed, so an idle ring does no I/O. Once a disk looks slow, all disks are, because
+    // the latencies of the others may be out of date.
+    void judge_disks(std::uint64_t now_us) {
+        for (Watched& each : nodes_)
+            if (each.swim) each.measured = each.run.disk->measure();
+        bool is_any_in_doubt = false;
+        for (Watched& each : nodes_) {
+            if (!each.swim) continue;
+            each.health.observe(now_us, each.measured.latency_us, typical_beside(*each.run.disk),
+                                each.node->queue().has_backlog());
+            each.swim->set_healthy(!each.health.is_slow() && !each.run.disk->is_fenced(), now_us);
+            is_any_in_doubt = is_any_in_doubt || each.health.is_outlier() || each.health.is_slow();
+        }
+        for (Watched& each : nodes_)
+            if (each.swim && is_any_in_doubt) each.run.disk->probe(probe_interval_us);
+    }
+
+    bool must_fence(NodeDisk& disk, std::uint64_t now_us) const {
+        const std::uint64_t stalled_us = disk.measure().stalled_us;
+        if (stalled_us == 0) return false;
+        if (stalled_us > probe_interval_us) disk.probe(probe_interval_us); // tells a large sync from a hung disk
+        const bool is_outlier = typical_beside(disk) < stalled_us / 4;
+        if (is_outlier && stalled_us >= to_us(options_.disk_timeout)) return true;
+        const bool is_running = std::any_of(nodes_.begin(), nodes_.end(),
+                                            [&](const Watched& each) { return each.run.disk.get() == &disk; });
+        return std::any_of(waiters_.begin(), waiters_.end(), [&](const Waiter& waiter) {
+            if (stalled_us < waiter.timeout_us) return false;
+            if (!waiter.directory.empty()) return waiter.directory == disk.directory();
+            return is_running && is_outlier && now_us > waiter.since_us + impatient_after_us;
+        });
+    }
+
+    // Delivers each packet at once, unless its link is cut.
+    void gossip(std::uint64_t now_us) {
+        std::deque<std::pair<NodeId, SwimOutput::Packet>> in_flight;
+        const auto act_at = [&](NodeId node, auto act) {
+            if (node.number >= nodes_.size() || !nodes_[node.number].swim) return;
+            SwimOutput output;
+            act(*nodes_[node.number].swim, output);
+            for (SwimOutput::Packet& packet : output.packets) in_flight.emplace_back(node, std::move(packet));
+        };
+        for (std::uint32_t number = 0; number < nodes_.size(); ++number)
+            act_at(NodeId{number}, [&](SwimProtocol& swim, SwimOutput& output) { swim.tick(now_us, output); });
+        for (; !in_flight.empty(); in_flight.pop_front()) {
+            const SwimOutput::Packet& packet = in_flight.front().second;
+            if (!network_.reachable(in_flight.front().first, packet.to)) continue;
+            act_at(packet.to, [&](SwimProtocol& swim, SwimOutput& out) { swim.receive(packet.bytes, now_us, out); });
+        }
+    }
+
+    bool most_suspect(NodeId node) const {
+        std::size_t observers = 0, suspicious = 0;
+        for (std::uint32_t number = 0; number < nodes_.size(); ++number) {
+            if (number == node.number || !nodes_[number].swim) continue;
+            ++observers;
+            suspicious += nodes_[number].swim->state(node).status > PeerStatus::alive;
+        }
+        return 2 * suspicious > observers;
+    }
+
+    NodeDisks& disks_;
+    const kvilt::detail::InProcessNetwork& network_;
+    const replication::SlowDiskOptions options_;
+    mutable std::mutex mutex_{};
+    std::deque<Watched> nodes_{};
+    std::list<Waiter> waiters_{};
+    std::unique_ptr<Worker> worker_; // declared last, because it uses the other fields
+};
+
+} // namespace kvilt::cluster
