@@ -19,6 +19,7 @@
 #include <array>
 #include <atomic>
 #include <deque>
+#include <exception>
 #include <memory>
 #include <optional>
 #include <string>
@@ -50,7 +51,7 @@ public:
         if (is_fenced()) return fenced_error();
         const auto call = std::make_shared<CallOf<Act>>(kind, std::move(act));
         if (!submit_and_wait(call)) return fenced_error();
-        if (!call->result) kvilt::detail::throw_bad_alloc(); // the only exception that a file system may throw
+        if (call->thrown) std::rethrow_exception(call->thrown);
         return std::move(*call->result);
     }
 
@@ -176,12 +177,13 @@ private:
         CallOf(CallKind of, std::remove_const_t<Act> given) : Call(of), act(std::move(given)) {}
         void execute() noexcept override {
             KVILT_TRY_BLOCK { result.emplace((*act)()); }
-            KVILT_CATCH(...) {}
+            KVILT_CATCH(...) { thrown = std::current_exception(); }
             act.reset(); // this may close a file
         }
 
         std::optional<std::remove_const_t<Act>> act;
         std::optional<std::invoke_result_t<Act&>> result{};
+        std::exception_ptr thrown{};
     };
 
     // Requires the lock. Returns false if there is no I/O thread and none can be started.

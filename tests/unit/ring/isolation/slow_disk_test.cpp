@@ -1,0 +1,283 @@
+// Rings on real threads keep answering while one disk hangs.
+#include "../../../from_environment.hpp"
+#include "slow_world.hpp"
+#include <atomic>
+
+using namespace ring;
+
+namespace {
+
+// Repeats a put that has failed because its leader was replaced.
+template <class Store>
+void put_despite_failover(Store& store, const std::string& key, const std::string& value) {
+    auto written = store.put(key, value);
+    for (int attempts = 0; Store::template has<Capability::leader> && !written && attempts < 5; ++attempts)
+        written = store.put(key, value);
+    REQUIRE_MESSAGE(written.has_value(), (written ? "" : written.error().message()));
+}
+
+template <class Store>
+void write_and_read(Store& store, int from, int to) {
+    for (int n = from; n < to; ++n) {
+        put_despite_failover(store, key(n), value(n));
+        REQUIRE(store.get(key(n)).value() == value(n));
+    }
+}
+
+template <class Store>
+bool reports(Store& store, ProblemKind kind, std::uint32_t node) {
+    return std::ranges::any_of(store.cluster().health(), [&](const Problem& problem) {
+        return problem.kind == kind && problem.node.number == node &&
+               problem.text.contains("node-" + std::to_string(node));
+    });
+}
+
+} // namespace
+
+TEST_CASE_TEMPLATE("requests succeed while a disk hangs, and its node returns by itself", Store, Careful, presets::Riak,
+                   SlottedLeaders) {
+    SlowWorld world;
+    auto store = world.open<Store>(synced<Store>());
+    write_and_read(store, 0, 30);
+    world.hang_device(1);
+    write_and_read(store, 30, 60);
+    REQUIRE(eventually([&] { return liveness(store, 1) == Liveness::suspect; }));
+    CHECK(reports(store, ProblemKind::node_slow, 1));
+    CHECK(store.cluster().nodes()[1].disk_latency >= 500ms);
+    CHECK(store.cluster().view(NodeId{0}).value()[1].liveness == Liveness::suspect);
+    write_and_read(store, 60, 90);
+    int scanned = 0;
+    if constexpr (std::same_as<Store, SlottedLeaders>) store.scan(all(), [&](Bytes, Bytes) { ++scanned; }).value();
+    CHECK(scanned == (std::same_as<Store, SlottedLeaders> ? 90 : 0));
+    world.heal();
+    CHECK(eventually([&] { return has_recovered(store, 1); }));
+    store.close().value();
+}
+
+TEST_CASE("a synced write does not touch any disk on the client's thread") {
+    SlowWorld world;
+    auto store = world.open<Careful>(synced<Careful>());
+    world.hang_even_writes(0);
+    write_and_read(store, 0, 50);
+    world.heal();
+}
+
+TEST_CASE_TEMPLATE("all replicas of a write sync at the same time", Store, Careful, presets::Riak, SlottedLeaders) {
+    SlowWorld world;
+    auto options = synced<Store>();
+    options.log.segment_bytes_min = 1_MiB;
+    options.replication.slow_disks.latency_min = never;
+    auto store = world.open<Store>(options);
+    store.put("key", "elects the leader").value();
+    REQUIRE(eventually([&] { return store.cluster().differences().value() == 0; }));
+    store.sync().value();
+    world.hang([](const Call& call) { return call.kind == CallKind::sync; });
+    std::atomic<bool> acknowledged = false;
+    std::jthread writer([&] { acknowledged = store.put("key", "value").has_value(); });
+    CHECK(eventually([&] { return world.stuck_calls() == 3; }));
+    CHECK(!acknowledged);
+    // The first replica orders the write, but its sync alone is no quorum.
+    const std::uint32_t first = store.cluster().owners("key").front().number;
+    world.hang([=](const Call& call) { return call.kind == CallKind::sync && !is_on(call, first); });
+    std::this_thread::sleep_for(50ms);
+    CHECK(!acknowledged);
+    // Neither does the write need that sync.
+    world.hang([=](const Call& call) { return call.kind == CallKind::sync && is_on(call, first); });
+    CHECK(eventually([&] { return acknowledged.load(); }));
+    world.heal();
+}
+
+TEST_CASE_TEMPLATE("a replica that has not synced does not count towards the quorum", Store, presets::Riak,
+                   SlottedLeaders) {
+    SlowWorld world;
+    auto options = synced<Store>();
+    options.replication.slow_disks.latency_min = never;
+    auto store = world.open<Store>(options);
+    store.put("key", "elects the leader").value();
+    const std::uint32_t last = store.cluster().owners("key").back().number;
+    world.hang([=](const Call& call) { return call.kind == CallKind::sync && !is_on(call, last); });
+    std::atomic<bool> acknowledged = false;
+    std::jthread writer([&] { acknowledged = store.put("key", "value").has_value(); });
+    CHECK(eventually([&] { return world.stuck_calls() >= 2; }));
+    std::this_thread::sleep_for(100ms);
+    CHECK(!acknowledged);
+    world.heal();
+}
+
+TEST_CASE("a request without a quorum times out and says whether it may have had an effect") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.replication.slow_disks.request_timeout = 500ms;
+    auto store = world.open<Careful>(options);
+    world.hang([](const Call& call) { return call.kind == CallKind::sync && !is_on(call, 0); });
+    CHECK(store.put("key", "late").error() == Errc::unknown);
+    world.heal();
+    store.flush().value();
+    CHECK(eventually([&] { return store.get("key", level::all).value_or(std::nullopt) == "late"; }));
+
+    store.close().value();
+    store = world.open<Careful>(options);
+    world.hang([](const Call& call) { return call.kind == CallKind::read && !is_on(call, 0); });
+    CHECK(store.get("key").error() == Errc::unavailable);
+    world.heal();
+}
+
+TEST_CASE("a read that misses memory is hedged") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.replication.slow_disks.latency_min = never; // no node becomes suspect, so only hedging can help
+    options.table.cache_bytes_max = 64_KiB;
+    auto store = world.open<Careful>(options);
+    const std::string large(20_KiB, 'v');
+    for (int n = 0; n < 40; ++n) store.put(key(n), large).value();
+    store.flush().value();
+    world.hang([](const Call& call) { return call.kind == CallKind::read && is_on(call, 2); });
+    for (int n = 0; n < 40; ++n) REQUIRE(store.get(key(n)).value() == large);
+    CHECK(world.stuck_calls() > 0);
+    world.heal();
+}
+
+TEST_CASE("a suspect still counts when the others are no quorum") {
+    SlowWorld world;
+    auto store = world.open<Careful>(synced<Careful>());
+    store.cluster().delay_disk(NodeId{1}, 100ms).value();
+    REQUIRE(eventually([&] { return store.put("key", "value") && liveness(store, 1) == Liveness::suspect; }));
+    store.cluster().crash(NodeId{0}).value();
+    write_and_read(store, 0, 2);
+}
+
+TEST_CASE_TEMPLATE("the queue of a hung node stays bounded, and the node catches up afterwards", Store, Careful,
+                   SlottedLeaders) {
+    const int writes = static_cast<int>(from_environment("KVILT_HUNG_WRITES", 1'500));
+    SlowWorld world;
+    auto options = synced<Store>();
+    options.log.segment_bytes_min = 64_KiB;
+    options.replication.slow_disks.queue_bytes_max = 64_KiB;
+    auto store = world.open<Store>(options);
+    world.hang_device(2);
+    for (int n = 0; n < writes; ++n) {
+        put_despite_failover(store, key(n % 1'000), value(n));
+        if (n % 100 == 0) REQUIRE(store.cluster().nodes()[2].queued_bytes <= 64_KiB);
+    }
+    world.heal();
+    REQUIRE(eventually([&] { return has_recovered(store, 2); }));
+    CHECK(store.get(key((writes - 1) % 1'000), level::all).value() == value(writes - 1));
+}
+
+TEST_CASE("a healthy node with a full queue misses no write") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.replication.slow_disks.queue_bytes_max = 0;
+    options.replication.slow_disks.latency_min = never;
+    auto store = world.open<Careful>(options);
+    store.cluster().delay_disk(NodeId{0}, 1ms).value();
+    for (int n = 0; n < 50; ++n) CHECK(store.put(key(n), value(n)).value().hints == 0);
+    CHECK(store.cluster().differences().value() == 0);
+}
+
+TEST_CASE("a read from one replica sees the client's own write") {
+    SlowWorld world;
+    auto options = small<Careful>(3); // small segments send many unsynced writes through the queues
+    options.replication.slow_disks.latency_min = never;
+    auto store = world.open<Careful>(options);
+    for (int n = 0; n < 1'000; ++n) {
+        store.put("key", value(n), {.level = ConsistencyLevel::one, .sync = n % 5 == 0}).value();
+        REQUIRE(store.get("key", level::one).value() == value(n));
+    }
+}
+
+TEST_CASE("a call that exceeds the disk timeout crashes its node, which restarts after the call has returned") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.replication.slow_disks.disk_timeout = 700ms;
+    auto store = world.open<Careful>(options);
+    world.hang_even_writes(1);
+    write_and_read(store, 0, 20);
+    REQUIRE(eventually([&] { return !store.cluster().nodes()[1].is_up; }));
+    CHECK(reports(store, ProblemKind::node_slow, 1));
+    CHECK(store.cluster().start(NodeId{1}).error().os_code == ETIMEDOUT);
+    CHECK(store.cluster().rebuild(NodeId{1}).error().os_code == ETIMEDOUT);
+    CHECK(reports(store, ProblemKind::node_slow, 1));
+    write_and_read(store, 20, 40);
+    world.heal();
+    CHECK(eventually([&] { return has_recovered(store, 1); }));
+}
+
+TEST_CASE("no node is suspected or crashed when all disks stall together") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.replication.slow_disks.disk_timeout = 600ms;
+    auto store = world.open<Careful>(options);
+    world.hang([](const Call& call) { return call.kind == CallKind::sync; });
+    std::jthread writer([&] { CHECK(store.put("key", "value").has_value()); });
+    CHECK(eventually([&] { return store.cluster().nodes()[0].disk_latency > 1s; }));
+    CHECK(store.cluster().health().empty());
+    world.heal();
+}
+
+TEST_CASE_TEMPLATE("a hung node blocks no call of the operator", Store, Careful, SlottedLeaders) {
+    SlowWorld world;
+    auto store = world.open<Store>(synced<Store>(4));
+    write_and_read(store, 0, 40);
+    world.hang_even_writes(1);
+    SUBCASE("maintain() is the first to notice") {
+        while (store.cluster().maintain({.compare_every = 0s, .check_every = 0s}).more && world.stuck_calls() == 0) {
+        }
+        CHECK(world.stuck_calls() > 0);
+    }
+    SUBCASE("replace() is the first to notice") {
+        store.cluster().replace(NodeId{1}, {.directory = "spare"}).value();
+        CHECK(store.cluster().differences().value() == 0);
+    }
+    SUBCASE("remove() after the node has become suspect") {
+        write_and_read(store, 40, 60);
+        REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
+        store.cluster().maintain();
+        CHECK(store.cluster().join().error() == Errc::unavailable);
+        CHECK(store.cluster().repair().error() == Errc::unavailable);
+        store.cluster().remove(NodeId{1}).value();
+        CHECK(store.cluster().nodes().size() == 3);
+    }
+    for (int n = 0; n < 40; ++n) REQUIRE(store.get(key(n)).value() == value(n));
+    write_and_read(store, 60, 70);
+}
+
+TEST_CASE("close() abandons a stuck call, which keeps the node's directory locked until it returns") {
+    SlowWorld world;
+    auto store = world.open<Careful>(synced<Careful>());
+    world.hang_even_writes(1);
+    write_and_read(store, 0, 20);
+    REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
+    CHECK(!store.close().has_value());
+    world.hang([](const Call& call) { return is_on(call, 1) && call.kind == CallKind::write; });
+    const auto lock = [&] { return world.memory().files().lock("ring/node-1", LockMode::exclusive); };
+    CHECK(lock().error() == Errc::locked);
+    world.heal();
+    REQUIRE(eventually([&] { return lock().has_value(); }));
+    store = world.open<Careful>(synced<Careful>());
+    for (int n = 0; n < 20; ++n) CHECK(store.get(key(n), level::all).value() == value(n));
+}
+
+TEST_CASE("each side of a partition has its own view") {
+    SlowWorld world;
+    auto store = world.open<Careful>(synced<Careful>());
+    const auto believes = [&](std::uint32_t observer, std::uint32_t node) {
+        return store.cluster().view(NodeId{observer}).value()[node].liveness;
+    };
+    cut_off(store, {NodeId{0}});
+    CHECK(eventually([&] { return believes(1, 0) == Liveness::dead && believes(0, 1) == Liveness::dead; }));
+    CHECK(believes(0, 0) == Liveness::alive);
+    CHECK(believes(1, 2) == Liveness::alive);
+    store.cluster().heal_all();
+    CHECK(eventually([&] { return believes(1, 0) == Liveness::alive && believes(0, 1) == Liveness::alive; }));
+    CHECK(store.cluster().view(NodeId{7}).error() == Errc::invalid_argument);
+}
+
+TEST_CASE("a ring without real threads refuses a drill, and a timeout of zero is refused") {
+    MemoryWorld world;
+    auto options = small<Careful>();
+    auto store = Careful::open("ring", options, world.environment()).value();
+    CHECK(store.cluster().delay_disk(NodeId{0}, 1s).error() == Errc::invalid_argument);
+    options.replication.slow_disks.request_timeout = 0s;
+    CHECK(Careful::open("other", options, world.environment()).error() == Errc::invalid_option);
+}
