@@ -140,6 +140,8 @@ struct Message {
     bool sync_deferred = false;
     /// Asks the receiver to reply `is_busy` rather than wait for its disk, because another node can take the request.
     bool only_if_ready = false;
+    /// Asks the receiver of an update to change nothing, and to reply once the update would not wait for its disk.
+    bool dry_run = false;
     /// Set in an error reply if the receiver did not execute the request because it is overloaded.
     bool is_busy = false;
     bool has_more = false;       ///< Whether more cells follow the page in a reply.

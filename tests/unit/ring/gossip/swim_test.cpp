@@ -106,6 +106,19 @@ TEST_CASE("a node refutes being suspect or dead with a higher incarnation") {
     CHECK(ack.updates.at(0).state == node.protocol.state(self));
 }
 
+TEST_CASE("an unhealthy node keeps calling itself suspect, and refutes only once it is healthy") {
+    OneNode node(3);
+    node.protocol.set_healthy(false, node.now_us);
+    node.hear_news(target, update_of(self, node.incarnation() + 3, PeerStatus::dead));
+    CHECK(node.status(self) == PeerStatus::suspect);
+    const std::uint64_t before = node.incarnation();
+    node.run_until(node.now_us + 30 * second);
+    CHECK(node.status(self) == PeerStatus::suspect);
+    CHECK(node.incarnation() > before); // which restarts the others' timers, so they do not declare it dead
+    node.protocol.set_healthy(true, node.now_us);
+    CHECK(node.status(self) == PeerStatus::alive);
+}
+
 TEST_CASE("an unresponsive node goes from suspect to dead and is revived by its own late reply") {
     OneNode node(2);
     const std::uint64_t pinged_us = (node.next_ping(), node.now_us);

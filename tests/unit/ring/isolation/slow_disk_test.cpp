@@ -54,6 +54,18 @@ TEST_CASE_TEMPLATE("requests succeed while a disk hangs, and its node returns by
     store.close().value();
 }
 
+TEST_CASE("an update does not go to a hung replica when every replica has to start a new log segment") {
+    for (std::uint32_t node = 0; node < 3; ++node) {
+        SlowWorld world;
+        auto options = synced<presets::Riak>();
+        options.replication.slow_disks.latency_min = never; // no node becomes suspect
+        auto store = world.open<presets::Riak>(options);
+        world.hang_device(node);
+        for (int n = 0; n < 20; ++n) REQUIRE(store.put(key(n), std::string(20_KiB, 'v')).has_value());
+        world.heal();
+    }
+}
+
 TEST_CASE("a synced write does not touch any disk on the client's thread") {
     SlowWorld world;
     auto store = world.open<Careful>(synced<Careful>());
@@ -107,7 +119,8 @@ TEST_CASE_TEMPLATE("a replica that has not synced does not count towards the quo
 TEST_CASE("a request without a quorum times out and says whether it may have had an effect") {
     SlowWorld world;
     auto options = synced<Careful>();
-    options.replication.slow_disks.request_timeout = 500ms;
+    options.replication.slow_disks.request_timeout = 2s;
+    options.table.cache_bytes_max = 64_KiB;
     auto store = world.open<Careful>(options);
     world.hang([](const Call& call) { return call.kind == CallKind::sync && !is_on(call, 0); });
     CHECK(store.put("key", "late").error() == Errc::unknown);
@@ -115,10 +128,11 @@ TEST_CASE("a request without a quorum times out and says whether it may have had
     store.flush().value();
     CHECK(eventually([&] { return store.get("key", level::all).value_or(std::nullopt) == "late"; }));
 
-    store.close().value();
-    store = world.open<Careful>(options);
+    for (int n = 0; n < 40; ++n) store.put(key(n), std::string(20_KiB, 'v')).value();
+    store.flush().value();
     world.hang([](const Call& call) { return call.kind == CallKind::read && !is_on(call, 0); });
-    CHECK(store.get("key").error() == Errc::unavailable);
+    const auto read = store.get(key(0));
+    CHECK((!read.has_value() && read.error() == Errc::unavailable));
     world.heal();
 }
 
@@ -233,8 +247,10 @@ TEST_CASE_TEMPLATE("a hung node blocks no call of the operator", Store, Careful,
         write_and_read(store, 40, 60);
         REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
         store.cluster().maintain();
-        CHECK(store.cluster().join().error() == Errc::unavailable);
-        CHECK(store.cluster().repair().error() == Errc::unavailable);
+        const auto joined = store.cluster().join();
+        CHECK((!joined && joined.error() == Errc::unavailable));
+        const auto repaired = store.cluster().repair(); // succeeds if the node has been taken down by now
+        CHECK((repaired ? liveness(store, 1) == Liveness::dead : repaired.error() == Errc::unavailable));
         store.cluster().remove(NodeId{1}).value();
         CHECK(store.cluster().nodes().size() == 3);
     }

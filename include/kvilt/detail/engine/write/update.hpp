@@ -48,6 +48,20 @@ public:
         return update(key, options, [] { return true; }, decide, sync_by);
     }
 
+    // Does the part of an update that can wait for the device, and writes nothing: reads the record at `key`, and makes
+    // room for one that is larger by `extra_bytes`.
+    Result<void> prepare(Bytes key, std::size_t extra_bytes) {
+        std::size_t bytes = 0;
+        KVILT_TRY(update_cold(key, {}, [&](const Record* current, Cell&) -> Decision {
+            bytes = LogRecord::bytes_for(current != nullptr ? *current : Record{.key = key}) + extra_bytes;
+            return false;
+        }));
+        const auto make_room = [&]() KVILT_REQUIRES(writer_lock) { return engine_.writer().prepare(bytes, true); };
+        const auto commits = []() -> Result<bool> { return false; };
+        const auto end = []() -> Result<LogPosition> { return LogPosition{}; };
+        return engine_.commit_loop(bytes, make_room, commits, end, {}, SyncBy::caller);
+    }
+
 private:
     struct Outcome {
         bool blocked = false;  // there was no room

@@ -19,9 +19,12 @@ public:
         if (only_reads(request.kind)) return !queue_.has_unapplied();
         if (is_suspect()) return false;
         if (request.only_if_ready) return !is_durable || request.sync_deferred;
-        const bool is_single_write = request.kind == MessageKind::write || request.kind == MessageKind::update ||
-                                     request.kind == MessageKind::append_write;
-        return is_single_write && !is_durable && !queue_.has_unapplied();
+        if (is_durable) return false;
+        // Merging a cell is commutative, so it may overtake the queue. Otherwise, a node that has fallen behind once
+        // would keep receiving all writes through its queue.
+        if (request.kind == MessageKind::write) return true;
+        return (request.kind == MessageKind::update || request.kind == MessageKind::append_write) &&
+               !queue_.has_unapplied();
     }
 
     // Queues a request that may have to wait for the disk, or replies at once that the node is busy. A full queue

@@ -92,6 +92,11 @@ public:
         return write(shard, key, cell, false, fence_epoch, sync_by);
     }
 
+    // Waits for whatever an update() of `key` that adds about `extra_bytes` would wait for. Changes no data.
+    Result<void> prepare_update(ShardId shard, Bytes key, std::size_t extra_bytes) {
+        return updater_.prepare(stored(shard, key), extra_bytes);
+    }
+
     // Stores the cell that make(const Cell* present, std::string& scratch) -> Result<Cell> returns, and copies it to
     // `result`. `fence_epoch` as above. With SyncBy::caller, a later write() of the same cell makes it durable.
     template <class Make>

@@ -162,6 +162,13 @@ private:
     Result<void> update(const Message& request, Message& reply, ReplySink& sink) {
         if (lacks_data(request)) [[unlikely]]
             return still_receives();
+        if constexpr (C::needs_current_value && P::Threads::many && P::on_disk)
+            if (request.dry_run) [[unlikely]] {
+                constexpr std::size_t new_stamp_bytes = 64;
+                KVILT_TRY(replica_store_.prepare_update(
+                    request.shard, request.key, request.payload.size() + request.context.size() + new_stamp_bytes));
+            }
+        if (request.dry_run) return sink.reply(reply), Result<void>();
         CellBuffer result;
         const bool safe = P::durable && request.sync;
         WriteStamp stamp = coordinator_.stamp();

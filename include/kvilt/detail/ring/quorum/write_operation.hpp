@@ -69,6 +69,8 @@ public:
             return take_update(message);
         case Phase::write:
             return take_acknowledgement(message);
+        case Phase::dry_run:
+            return take_dry_run(message);
         }
     }
 
@@ -83,6 +85,7 @@ public:
 
     // Sends the write to fallback nodes for replicas that have not answered, if the plan allows that.
     void retry() override {
+        if (!done() && phase_ == Phase::dry_run) return send_update(choose_updater(false), false);
         if (done() || phase_ != Phase::write || !plan_->uses_fallback_nodes) return;
         Message write = write_message();
         for (auto& target : replicas_.targets())
@@ -112,7 +115,7 @@ public:
     const std::optional<Cell>& cell() const noexcept { return cell_; }
 
 private:
-    enum class Phase : std::uint8_t { versions, update, write };
+    enum class Phase : std::uint8_t { versions, update, write, dry_run };
     // The update that no replica may decline has its own tag, so that a duplicate of an earlier refusal is ignored.
     static constexpr unsigned last_update_phase = 4 + static_cast<unsigned>(Phase::update);
     using Replicas = typename ReplicaSetsOf<R>::ForWrite;
@@ -166,11 +169,34 @@ private:
     // the request, the write depends on it. So where requests can wait in queues, each replica may decline in turn, and
     // the one that accepts leaves its sync to the next phase, in which any W replicas suffice.
     void begin_update() {
+        if (!coordinator_.is_concurrent()) return send_update(choose_updater(false), false);
+        const NodeId ready = choose_updater(true);
+        ready != no_node ? send_update(ready, true) : begin_dry_run();
+    }
+
+    // All replicas have declined, as happens when they all start a new log segment. Any of their disks may be hung, so
+    // the update goes to the first replica that completes a dry run.
+    [[gnu::noinline]] void begin_dry_run() {
+        phase_ = Phase::dry_run;
+        Message ask = message(MessageKind::update, Phase::dry_run);
+        ask.dry_run = true;
+        ask.context = request_.context;
+        ask.payload = request_.value;
+        bool has_asked = false;
+        for (const auto& target : replicas_.targets())
+            if (phase_ == Phase::dry_run && target.alive && !coordinator_.placement().may_lack(shard_, target.replica))
+                has_asked = coordinator_.send(ask, target.replica, *this) || has_asked;
+        if (!has_asked && phase_ == Phase::dry_run) send_update(choose_updater(false), false);
+    }
+
+    [[gnu::noinline]] void take_dry_run(const Message& message) {
+        if (phase_ == Phase::dry_run && !done() && !message.error) send_update(message.from, false);
+    }
+
+    // Without a `chosen` replica, it asks a fallback node if the plan allows that.
+    void send_update(NodeId chosen, bool may_decline) {
         phase_ = Phase::update;
         const bool is_concurrent = coordinator_.is_concurrent();
-        NodeId chosen = is_concurrent ? choose_updater(true) : no_node;
-        const bool may_decline = chosen != no_node;
-        if (chosen == no_node) chosen = choose_updater(false);
         NodeId hinted_for = no_node;
         if (chosen == no_node && plan_->uses_fallback_nodes) {
             hinted_for = replicas_.targets().front().replica;
