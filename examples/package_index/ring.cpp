@@ -1,5 +1,5 @@
 // Step 5 of the demo: grows a ring with three replicas per package and replaces a failed node, while another thread
-// keeps writing. It then spreads the load of a hot key prefix across the nodes.
+// keeps writing. It then spreads the load of a hot key prefix across the nodes, and slows down one node's disk.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/rebalancer.hpp>
 
@@ -15,7 +15,7 @@
 
 using namespace kvilt;
 
-using Ring = kvilt::Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::Range,
+using Ring = kvilt::Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Range,
                           replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
 namespace {
@@ -54,6 +54,36 @@ void ask_for_a_prefix(Ring& ring, std::vector<std::string> packages) {
     expect(report.imbalance < 1.4, "the load is balanced across the nodes");
 }
 
+// Makes synced puts for half a second, or longer until the other nodes agree that `node` is `expected`, and prints
+// their latency. Returns whether the nodes agreed.
+bool write_until(Ring& ring, NodeId node, Liveness expected, const char* event) {
+    std::vector<double> ms;
+    NodeStatus status;
+    const Stopwatch phase;
+    while (phase.seconds() < 0.5 || (status.liveness != expected && phase.seconds() < 60)) {
+        const Stopwatch put;
+        ring.put("downloads", std::to_string(ms.size()), {.sync = true}).value();
+        ms.push_back(put.seconds() * 1000);
+        status = ring.cluster().nodes()[node.number];
+    }
+    std::sort(ms.begin(), ms.end());
+    std::cout << "       " << std::left << std::setw(18) << event << std::right << "p50 " << ms[ms.size() / 2]
+              << " ms, p99 " << ms[ms.size() * 99 / 100] << " ms; after " << phase.seconds() << " s, gossip says node "
+              << node.number << " is " << (status.liveness == Liveness::alive ? "alive" : "suspect") << std::endl;
+    return status.liveness == expected;
+}
+
+void slow_down_a_disk(Ring& ring) {
+    const NodeId node = ring.cluster().owners("downloads").front();
+    std::cout << "       Synced puts while the disk of node " << node.number << " takes a second for each sync:\n";
+    write_until(ring, node, Liveness::alive, "healthy");
+    ring.cluster().delay_disk(node, 1s).value();
+    const bool suspected = write_until(ring, node, Liveness::suspect, "one slow disk");
+    ring.cluster().delay_disk(node, 0s).value();
+    const bool returned = write_until(ring, node, Liveness::alive, "healthy again");
+    expect(suspected && returned, "no put failed, and the node returned by itself");
+}
+
 } // namespace
 
 void use_replicas(const Dump& dump) {
@@ -89,6 +119,7 @@ void use_replicas(const Dump& dump) {
     writer.request_stop();
     writer.join();
     ask_for_a_prefix(ring, packages);
+    slow_down_a_disk(ring);
 
     std::size_t equal = 0;
     for (const auto& [package, dependencies] : dump.entries)
