@@ -96,6 +96,7 @@ nav:
           - Corruption and salvage: guides/salvage.md
       - Replication:
           - Operating a ring: guides/replication.md
+          - Slow and hung disks: guides/slow_disks.md
           - Conflict resolution: guides/conflict_resolution.md
           - etcd and Redis: guides/etcd_and_redis.md
       - Coming from another store:
