@@ -18,6 +18,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -218,7 +219,10 @@ private:
         std::unique_lock others(ring.operator_mutex());
         const cluster::OpenNodes nodes(ring);
         if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
-        const auto hold = [&] { return std::pair(std::move(members), std::move(others)); };
+        const auto hold = [&] { // the first write with a TTL changes the ring's manifest
+            return std::tuple(std::move(members), std::move(others),
+                              std::unique_lock(ring.ttl_state().manifest_mutex()));
+        };
         auto added = add_engines(nodes.engines(), &ring.disk(), hold, nodes.places());
         if (added) added->lost_nodes = nodes.down();
         return added;
@@ -229,12 +233,13 @@ private:
                            const engine::StoreDirectory* root, Hold& hold, const cluster::BackupPlaces& nodes,
                            const engine::BackupSource& source) {
         FileSystem& files = *environment_.files;
+        engine::ManifestState root_state;
         auto images = [&] {
             [[maybe_unused]] const auto held = hold();
+            if (root != nullptr) root_state = root->manifest->state();
             return engine::pin_live_files(engines);
         }();
-        KVILT_TRY(
-            writer.check_same_store(root == nullptr ? images[0]->identity() : root->manifest->identity(), source));
+        KVILT_TRY(writer.check_same_store(root == nullptr ? images[0]->identity() : root_state.identity, source));
         progress_.begin(0);
         for (const auto& image : images) progress_.all += image->bytes();
         for (std::size_t shard = 0; shard < images.size(); ++shard) {
@@ -243,7 +248,7 @@ private:
             KVILT_TRY(images[shard]->write(writer, place));
             images[shard].reset(); // unpins the shard's files
         }
-        if (root != nullptr) KVILT_TRY(engine::LiveFiles<P>::write_manifest(writer, "", root->manifest->state()));
+        if (root != nullptr) KVILT_TRY(engine::LiveFiles<P>::write_manifest(writer, "", root_state));
         KVILT_TRY(nodes.write_members(writer));
         KVILT_TRY(write_text(writer.directory() + engine::BackupSource::name, source.encode()));
         KVILT_TRY(write_text(writer.directory() + BackupList::name, writer.list().encode()));

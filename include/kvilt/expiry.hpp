@@ -1,5 +1,6 @@
 // Time to live (TTL) support. With the policy conflict::Expiring, or conflict::ExpiringLastWriteWins on a ring, writes
-// accept the options .expires_in and .expires_at. <kvilt/kvilt.hpp> includes this header.
+// accept the options .expires_in and .expires_at. Rings with leaders or vector clocks accept them without this header.
+// <kvilt/kvilt.hpp> includes it.
 // docs/guides/maps.md, docs/policies/conflict.md
 #pragma once
 

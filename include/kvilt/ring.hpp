@@ -23,7 +23,7 @@ struct ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict> {
         engine::EnginePolicies<MemTable, Log, Table, cluster::StoredConflictPolicy<Conflict, Replication>>;
     using Ring = cluster::RingParts<EnginePolicies, Partition, Replication>;
     using type = cluster::Cluster<Ring>;
-    using Options = RingPutOptions<Conflict>;
+    using Options = RingPutOptions<typename EnginePolicies::Conflict>;
     using Put = Result<WriteSummary>;
 };
 

@@ -255,9 +255,9 @@ void test_expiry(Suite& suite) {
     suite.test_read(covers<ttl>, "a value has the TTL of its last put", [](auto& store, auto& f) {
         store.put("long", "1", {.expires_in = 1h}).value();
         store.put("stays", "2", {.expires_in = 1h}).value();
-        store.put("stays", "3").value();
+        overwrite(store, "stays", "3");
         store.put("over", "4").value();
-        store.put("over", "5", {.expires_in = 0ms}).value();
+        overwrite(store, "over", "5", 0ms);
         const auto& reader = f.reader();
         const auto left = reader.ttl("long").value();
         CHECK((left && *left > 30min && *left <= 1h));

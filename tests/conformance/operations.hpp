@@ -59,8 +59,6 @@ inline constexpr Reason no_common_order{
     'c', "A ring has no global commit order, so multi-key reads and writes are not atomic."};
 inline constexpr Reason no_arbiter{
     'd', "No single node orders a key's writes. To detect a concurrent write, put with the context from `fetch()`."};
-inline constexpr Reason no_ttl_policy{
-    'e', "This conflict policy does not support TTLs; `conflict::ExpiringLastWriteWins` does."};
 inline constexpr Reason one_key_at_a_time{
     'f', "The second store is updated one key at a time, so a multi-key write would not be atomic there."};
 inline constexpr Reason client_of_keys{
@@ -69,7 +67,7 @@ inline constexpr Reason hashed_servers{
     'h', "Redis hashes keys across servers and keeps no old versions. `apply` takes a `remote::TaggedBatch`."};
 inline constexpr Reason volatile_servers{'i', "Redis configures syncing per server, not per request."};
 inline constexpr Reason no_leader_condition{
-    'j',
+    'e',
     "The leader orders writes but evaluates no conditions. To detect a concurrent write, use `conflict::Version`."};
 
 // A front end lacks `operation` for this reason.

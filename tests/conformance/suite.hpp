@@ -142,6 +142,13 @@ void overwrite(FrontEnd& store, kvilt::Bytes key, const Value& value) {
     else
         store.put(key, value).value();
 }
+template <class FrontEnd, class Value>
+void overwrite(FrontEnd& store, kvilt::Bytes key, const Value& value, std::chrono::milliseconds ttl) {
+    if constexpr (provides<FrontEnd, Capability::siblings>)
+        store.put(key, value, {.expires_in = ttl, .context = store.fetch(key).value().context}).value();
+    else
+        store.put(key, value, {.expires_in = ttl}).value();
+}
 
 // Calls run(n) for each n below `count`, all at the same time. Throws what one of them throws.
 inline void at_once(std::size_t count, const std::function<void(std::size_t)>& run) {

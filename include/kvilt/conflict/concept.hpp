@@ -28,6 +28,10 @@ struct WriteStamp {
     /// The fence epoch of the replica that applies the write, for policies with `needs_current_value`. A ring starts a
     /// new fence epoch before a purge, rebuild or membership change, and then rejects requests from earlier epochs.
     std::uint64_t fence_epoch = 0;
+
+    /// The time at which the written value expires. It is always `no_deadline` unless the policy satisfies
+    /// kvilt::has_deadlines.
+    Deadline deadline = no_deadline;
 };
 
 /// A policy for the conflict slot, which decides the outcome of concurrent writes to a key. It performs no I/O.
@@ -75,7 +79,7 @@ struct WriteStamp {
 ///
 /// If `stamp_bytes` is 0, the stamp is the deadline itself, and the policy also defines `Options::clock` and
 /// `system_clock()`, which supply the time for in-memory stores. Otherwise the policy must satisfy
-/// kvilt::has_deadlines.
+/// kvilt::expires_without_leader.
 ///
 /// To test a policy, use the checks in `<kvilt/testing/laws/conflict.hpp>`. conflict::LastWriteWins is the simplest
 /// example of a policy with stamps.
@@ -110,13 +114,25 @@ concept prunes = requires(const Cell& cell, std::string& scratch) {
 
 /// A conflict policy whose replicated cells can carry an expiry deadline.
 ///
-/// `write()` receives the deadline as an 8-byte context. `deadline(cell)` returns the cell's deadline, or `no_deadline`
-/// if it has none. `expired(cell, scratch)` returns a tombstone that supersedes the cell but not any later write. Every
-/// node must produce exactly the same bytes for that tombstone.
+/// `write()` receives the deadline in WriteStamp::deadline. `deadline(cell)` returns the earliest deadline of the
+/// cell's values, or `no_deadline` if they have none. A policy with siblings also defines `last_deadline(cell)`, which
+/// returns the latest one.
+///
+/// If the policy shares its format name with releases that do not understand its deadlines, it sets
+/// `constexpr bool marks_first_ttl`. The ring then marks its manifest before it stores the first deadline.
 template <class C>
-concept has_deadlines = requires(const Cell& cell, std::string& scratch) {
+concept has_deadlines = C::provides.has(Capability::expires) && requires(const Cell& cell) {
     { C::deadline(cell) } -> std::same_as<Deadline>;
-    { C::expired(cell, scratch) } -> std::same_as<Cell>;
+};
+
+/// A conflict policy with deadlines that lets any node remove an expired value.
+///
+/// `expired(cell, now, scratch)` returns `cell` without the values that have expired at `now`, which must not be before
+/// `deadline(cell)`. The result supersedes the cell but not any later write. Every node that removes the same values
+/// must produce exactly the same bytes.
+template <class C>
+concept expires_without_leader = has_deadlines<C> && requires(const Cell& cell, Deadline now, std::string& scratch) {
+    { C::expired(cell, now, scratch) } -> std::same_as<Cell>;
 };
 
 } // namespace kvilt

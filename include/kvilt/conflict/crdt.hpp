@@ -31,7 +31,7 @@ struct Crdt : VectorClock<> {
     static constexpr std::string_view name = "conflict::Crdt";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "crdt/1";
-    /// Readers never see siblings, so this policy adds no capabilities.
+    /// Readers never see siblings, and counters and sets have no TTL, so this policy adds no capabilities.
     static constexpr Capabilities provides{};
 
     /// Turns a plain `put()`, which would overwrite other nodes' updates, into a compile-time error.

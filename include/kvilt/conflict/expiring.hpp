@@ -19,15 +19,16 @@ namespace conflict {
 /// Options for conflict::Expiring. Set them through the `.conflict` field of the store's options.
 struct ExpiringOptions {
     /// The clock that an in-memory store uses for TTLs, or null for the system clock. It must outlive the store.
-    /// On-disk stores ignore this option and use the clock of their Environment.
+    /// On-disk stores and rings ignore this option and use the clock of their Environment.
     const Clock* clock = nullptr;
 };
 
 /// Adds a per-key time to live (TTL) to conflict::Overwrite.
 ///
 /// A value that is written with a TTL or an expiry time reads as absent once its deadline has passed, and its space is
-/// reclaimed automatically. The deadline takes 8 bytes per record; values without one have no overhead. This policy
-/// cannot be used with replication; use conflict::ExpiringLastWriteWins on a ring.
+/// reclaimed automatically. The deadline takes 8 bytes per record; values without one have no overhead. On a ring
+/// without leaders, use conflict::ExpiringLastWriteWins or conflict::VectorClock instead. A ring with leaders always
+/// supports TTLs, and treats this policy as conflict::Overwrite.
 struct Expiring {
     /// Selects the clock for an in-memory store.
     using Options = ExpiringOptions;
@@ -61,11 +62,7 @@ struct Expiring {
     }
 
     /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
-        if (deadline == no_deadline) return forever;
-        const Deadline left = deadline - std::min(deadline, now);
-        return std::chrono::microseconds(static_cast<std::int64_t>(left));
-    }
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept { return ttl_until(deadline, now); }
 };
 
 } // namespace conflict

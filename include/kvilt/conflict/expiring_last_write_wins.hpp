@@ -4,36 +4,11 @@
 
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
-#include <kvilt/core/consistency_level.hpp>
-#include <kvilt/core/duration.hpp>
+#include <kvilt/core/ring_ttl_options.hpp>
 
-#include <optional>
 #include <string>
 
-namespace kvilt {
-
-/// Options for a single put on a ring with conflict::ExpiringLastWriteWins, such as `{.expires_in = 30min}`. If both
-/// `expires_in` and `expires_at` are set, the earlier deadline applies.
-struct ExpiringRingWriteOptions {
-    /// The TTL of the value, measured from the coordinator's current time.
-    std::optional<Ttl> expires_in{};
-    /// The wall-clock time at which the value expires.
-    std::optional<ExpiryTime> expires_at{};
-    /// How many replicas must acknowledge the write; see RingWriteOptions::level.
-    ConsistencyLevel level = ConsistencyLevel::standard;
-    /// If true, each replica syncs its log before acknowledging, so that the write survives a power loss.
-    bool sync = false;
-
-    /// Returns whether `expires_in` or `expires_at` is set.
-    bool has_deadline() const noexcept { return expires_in || expires_at; }
-
-    /// Returns the deadline of the value, given the coordinator's current time, or `no_deadline` if it never expires.
-    Deadline deadline(Deadline now) const noexcept {
-        return ExpiringWriteOptions{.expires_in = expires_in, .expires_at = expires_at}.deadline(now);
-    }
-};
-
-namespace conflict {
+namespace kvilt::conflict {
 
 /// Adds a per-key time to live (TTL) to conflict::LastWriteWins.
 ///
@@ -70,7 +45,7 @@ struct ExpiringLastWriteWins : LastWriteWins<Clock_> {
     }
 
     /// Returns the tombstone that replaces `cell` after its deadline. The result points into `scratch`.
-    static Cell expired(const Cell& cell, std::string& scratch) {
+    static Cell expired(const Cell& cell, Deadline /*now*/, std::string& scratch) {
         scratch.assign(cell.stamp.substr(0, deadline_offset));
         scratch.push_back('\1');
         return {Kind::put, scratch, {}};
@@ -97,13 +72,12 @@ struct ExpiringLastWriteWins : LastWriteWins<Clock_> {
                cell.value.size() <= value_bytes_max;
     }
 
-    /// Stamps a write. In place of a context, this policy takes an 8-byte deadline, or an empty string for no TTL.
-    /// @retval Errc::invalid_argument `deadline` is neither empty nor 8 bytes long.
-    static Result<Cell> write(const Cell* present, Bytes deadline, const WriteStamp& by, Kind kind, Bytes value,
+    /// Stamps a write with the time, node and deadline in `by`. The result points into `scratch` and `value`.
+    /// @retval Errc::invalid_argument `context` is not empty.
+    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
-        if (deadline.size() != sizeof(Deadline)) return Base::write(present, deadline, by, kind, value, scratch);
-        KVILT_TRY_ASSIGN(cell, Base::write(present, {}, by, kind, value, scratch));
-        if (kind == Kind::put) scratch.insert(deadline_offset, deadline);
+        KVILT_TRY_ASSIGN(cell, Base::write(present, context, by, kind, value, scratch));
+        if (kind == Kind::put) scratch.insert(deadline_offset, DeadlineStamp(by.deadline).bytes());
         cell.stamp = scratch;
         return cell;
     }
@@ -112,6 +86,4 @@ private:
     static constexpr std::size_t deadline_offset = Base::stamp_bytes - 1;
 };
 
-} // namespace conflict
-
-} // namespace kvilt
+} // namespace kvilt::conflict

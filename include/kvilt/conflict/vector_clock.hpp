@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
+#include <kvilt/core/ring_ttl_options.hpp>
 #include <kvilt/detail/conflict/vector_clock_join.hpp>
 
 #include <span>
@@ -30,6 +31,9 @@ concept MergeFunction = requires(std::span<const Bytes> siblings) {
 /// created it. The vector has one entry for each incarnation of each node that has written the key. Entries are pruned
 /// only once all replicas are known to agree; see needs_pruning().
 ///
+/// Each sibling can have its own time to live (TTL). An expired sibling is removed as if a client had erased it, and
+/// the other siblings remain.
+///
 /// Source: Preguica, Baquero, Almeida, Fonte and Goncalves, "Dotted Version Vectors", 2010 and 2012.
 ///
 /// @tparam Merge A MergeFunction, or `void`. With a merge function, reads return the merge of all siblings, and a write
@@ -51,8 +55,9 @@ struct VectorClock {
     static constexpr std::string_view format = "vector_clock/1";
     /// Whether siblings are merged for readers.
     static constexpr bool merges = !std::is_void_v<Merge>;
-    /// Reads can return siblings, unless there is a merge function.
-    static constexpr Capabilities provides = merges ? Capabilities{} : Capabilities{Capability::siblings};
+    /// Values can have a TTL. Reads can return siblings, unless there is a merge function.
+    static constexpr Capabilities provides =
+        Capabilities{Capability::expires} | Capabilities{Capability::siblings}.when(!merges);
     /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
     /// Concurrent writes are not ordered; both are kept.
@@ -63,6 +68,11 @@ struct VectorClock {
     static constexpr bool needs_current_value = true;
     /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
+
+    /// The options of a put, which include the TTL.
+    using PutOptions = ExpiringRingWriteOptions;
+    /// A ring marks its manifest before it stores the first TTL, because releases up to 0.11 cannot read deadlines.
+    static constexpr bool marks_first_ttl = true;
 
     /// The maximum number of siblings that a key can have after a put.
     ///
@@ -112,8 +122,41 @@ struct VectorClock {
     /// Calls `visit(Bytes)` for each sibling, in the same order on every node.
     template <class Visit>
     static void for_each_value(const Cell& cell, Visit&& visit) {
-        for (detail::SiblingCursor at(detail::StampParts(cell.stamp).dots, cell.value); !at.done(); at.next())
-            visit(at.value());
+        for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next()) visit(at.value());
+    }
+
+    /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept { return ttl_until(deadline, now); }
+
+    /// Returns the time at which the first sibling expires, or `no_deadline` if none of them has a TTL.
+    static Deadline deadline(const Cell& cell) noexcept {
+        Deadline first = no_deadline;
+        for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next())
+            first = std::min(first, at.sibling().deadline);
+        return first;
+    }
+
+    /// Returns the time at which the last sibling expires: `no_deadline` if one of them has no TTL, or 0 for a
+    /// tombstone.
+    static Deadline last_deadline(const Cell& cell) noexcept {
+        Deadline last = 0;
+        for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next())
+            last = std::max(last, at.sibling().deadline);
+        return last;
+    }
+
+    /// Returns `cell` without the siblings that have expired at `now`, which must be less than `no_deadline`.
+    ///
+    /// The version vector still covers their dots, so no later join can restore them. The result points into `scratch`.
+    static Cell expired(const Cell& cell, Deadline now, std::string& scratch) {
+        scratch.clear();
+        coding::append_length_prefixed(scratch, detail::StampParts(cell.stamp).vector);
+        for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next())
+            if (at.sibling().deadline > now) detail::append_dot(scratch, at.index(), at.behind(), at.sibling());
+        const std::size_t stamp = scratch.size();
+        for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next())
+            if (at.sibling().deadline > now) scratch.append(at.value());
+        return {Kind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
     }
 
     /// Returns the cell's version vector, which a write must present in order to replace the cell's values.
@@ -156,9 +199,8 @@ struct VectorClock {
                            "an erase without a context could delete values that were never read; fetch the key and "
                            "pass its context");
         const detail::JoinInput left(there), right(context);
-        const detail::NewSibling added = kind == Kind::put
-                                             ? detail::NewSibling{.actor = own, .counter = given + 1, .value = value}
-                                             : detail::NewSibling{};
+        detail::NewSibling added;
+        if (kind == Kind::put) added = {.actor = own, .counter = given + 1, .value = value, .deadline = by.deadline};
         const detail::JoinSummary summary = detail::summarize_join(left, right, added);
         KVILT_TRY(check_limits(summary, kind));
         return detail::write_join(left, right, added, summary, scratch);
@@ -198,6 +240,10 @@ struct VectorClock {
     }
 
 private:
+    static detail::SiblingCursor siblings_of(const Cell& cell) noexcept {
+        return {detail::StampParts(cell.stamp).dots, cell.value};
+    }
+
     static Result<void> check_limits(const detail::JoinSummary& summary, Kind kind) {
         const std::size_t bytes_max = kind == Kind::put ? written_stamp_bytes_max : erased_stamp_bytes_max;
         if (kind == Kind::put && summary.siblings > siblings_max)

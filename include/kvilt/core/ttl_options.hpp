@@ -12,6 +12,12 @@ namespace kvilt {
 /// The TTL of a value that never expires. You can pass it as `expires_in`, and `ttl()` can return it.
 inline constexpr std::chrono::microseconds forever = std::chrono::microseconds::max();
 
+/// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
+constexpr std::chrono::microseconds ttl_until(Deadline deadline, Deadline now) noexcept {
+    if (deadline == no_deadline) return forever;
+    return std::chrono::microseconds(static_cast<std::int64_t>(deadline - std::min(deadline, now)));
+}
+
 /// The options of a write with a time to live (TTL): `{.expires_in = 30min}` or `{.expires_at = time}`.
 ///
 /// Both fields accept any `std::chrono` unit. If both are set, the earlier expiry applies. A time in the past makes the

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/error.hpp>
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/storage/record.hpp>
 
 #include <optional>
@@ -30,8 +31,9 @@ enum class MessageKind : std::uint8_t {
     /// Merges `cell` into the receiver's copy. If `hinted_for` names another node, the cell is stored as a hint
     /// instead.
     write,
-    /// Asks the receiver to build a cell from `write_kind`, `context` and the value in `payload`, and to merge it. The
-    /// reply carries the merged `cell`. This request is not idempotent: a duplicate would create a second cell.
+    /// Asks the receiver to build a cell from `write_kind`, `context`, `deadline` and the value in `payload`, and to
+    /// merge it. The reply carries the merged `cell`. This request is not idempotent: a duplicate would create a second
+    /// cell.
     update,
     /// Reads one page of a scan, of about `page_bytes` bytes. `key` is the first key, or the exclusive upper bound of a
     /// reverse scan. The reply carries the cells in `payload`, and sets `has_more` if cells follow.
@@ -129,13 +131,14 @@ struct Message {
     std::uint64_t new_fence_epoch = 0; ///< The epoch that a fence or a membership change begins.
     /// The version of the latest shard moves whose data the replying node has received in full.
     std::uint64_t received_version = 0;
-    std::uint64_t latest_time = 0; ///< The greatest timestamp among the tombstones in a reply.
-    ShardId shard = 0;             ///< The shard that the request applies to.
-    std::uint32_t page_bytes = 0;  ///< The size at which `read_page` ends its page.
-    std::uint8_t tree_level = 0;   ///< The level of the Merkle tree that `digests` asks for.
-    Kind write_kind = Kind::put;   ///< Whether an `update` is a put or a deletion.
-    bool reverse = false;          ///< Whether `read_page` scans in descending key order.
-    bool sync = false;             ///< Whether the write must be durable before the receiver replies.
+    std::uint64_t latest_time = 0;   ///< The greatest timestamp among the tombstones in a reply.
+    Deadline deadline = no_deadline; ///< The time at which the value of an `update` expires.
+    ShardId shard = 0;               ///< The shard that the request applies to.
+    std::uint32_t page_bytes = 0;    ///< The size at which `read_page` ends its page.
+    std::uint8_t tree_level = 0;     ///< The level of the Merkle tree that `digests` asks for.
+    Kind write_kind = Kind::put;     ///< Whether an `update` is a put or a deletion.
+    bool reverse = false;            ///< Whether `read_page` scans in descending key order.
+    bool sync = false;               ///< Whether the write must be durable before the receiver replies.
     /// In a request, allows the receiver to reply before it has synced the write. In a reply, says that it has done so.
     bool sync_deferred = false;
     /// Asks the receiver to reply `is_busy` rather than wait for its disk, because another node can take the request.
@@ -144,8 +147,11 @@ struct Message {
     bool dry_run = false;
     /// Set in an error reply if the receiver did not execute the request because it is overloaded.
     bool is_busy = false;
-    bool has_more = false;       ///< Whether more cells follow the page in a reply.
-    bool has_hints = false;      ///< Whether the replying node stores hints.
+    bool has_more = false;  ///< Whether more cells follow the page in a reply.
+    bool has_hints = false; ///< Whether the replying node stores hints.
+    /// In a ring with leaders, whether a `read` or `read_page` found expired values. If the request was addressed to
+    /// the leader, the reply carries the tombstones that have replaced them.
+    bool found_expired = false;
     std::optional<Errc> error{}; ///< Set in a reply if the request failed.
     Bytes key{};                 ///< The key that the request applies to.
     std::optional<Cell> cell{};  ///< The version of the key that is being written or returned.

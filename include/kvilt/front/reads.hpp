@@ -209,7 +209,7 @@ public:
     /// Returns the remaining time to live (TTL) of `key`. Costs one point lookup.
     ///
     /// @return The time until the value expires, `forever` if it has no TTL, or an empty optional if the key is absent
-    ///     or has expired.
+    ///     or has expired. If the key has siblings, this is the longest of their TTLs.
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
@@ -217,7 +217,8 @@ public:
     [[nodiscard]] Answer<RemainingTtl> ttl(KeyView key, Level level = {}) const {
         constexpr bool expires = Provides<detail::BackendIn<Self>, Capability::expires>;
         static_assert(expires, "kvilt: this store does not support TTLs. Include <kvilt/expiry.hpp> and add "
-                               "conflict::Expiring, or conflict::ExpiringLastWriteWins on a ring.");
+                               "conflict::Expiring. A ring needs conflict::ExpiringLastWriteWins, "
+                               "conflict::VectorClock or replication::LeaderFollower.");
         KVILT_TRY(check_readable(key));
         if constexpr (expires) return backend().ttl(key, read_at(level));
     }

@@ -65,9 +65,9 @@ struct LeaderFollower {
     static constexpr std::string_view name = "replication::LeaderFollower";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "leader/1";
-    /// Provides replication with a leader and, unless `ack` is `Ack::async`, linearizable reads and writes.
+    /// Provides replication with a leader, TTLs and, unless `ack` is `Ack::async`, linearizable reads and writes.
     static constexpr Capabilities provides =
-        Capabilities{Capability::replicated, Capability::leader} |
+        Capabilities{Capability::replicated, Capability::leader, Capability::expires} |
         (ack == Ack::async ? Capabilities{} : Capabilities{Capability::reads_see_writes, Capability::linearizable});
     /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};

@@ -107,8 +107,7 @@ struct ClientBackend {
     {
         RemainingTtl left;
         KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto&) {
-            if (cell && Conflict::values(*cell) != 0)
-                left = Conflict::ttl(Conflict::deadline(*cell), requests.ring()->front_coordinator().wall_us());
+            left = cluster::remaining_ttl<Conflict>(cell, requests.ring()->front_coordinator().wall_us());
         }));
         return left;
     }

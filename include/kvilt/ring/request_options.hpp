@@ -17,17 +17,17 @@ struct NeedsExpiringRing {
     template <class Time>
     constexpr NeedsExpiringRing(const Time&) { // must convert implicitly from any time type
         static_assert(std::is_void_v<Time>,
-                      "kvilt: on a ring, a TTL can only be set on a put, and requires conflict::ExpiringLastWriteWins. "
-                      "Include <kvilt/expiry.hpp> and add this policy to the store.");
+                      "kvilt: on a ring, a TTL can only be set on a put, and requires conflict::ExpiringLastWriteWins "
+                      "(from <kvilt/expiry.hpp>), conflict::VectorClock or replication::LeaderFollower.");
     }
 };
 
 } // namespace detail
 
-/// Options for a single put or erase on a replicated store.
+/// Options for an erase on a replicated store, or for a put if the store does not support TTLs.
 struct RingWriteOptions {
-    /// Setting a TTL is a compile-time error here. It requires conflict::ExpiringLastWriteWins, whose puts take
-    /// ExpiringRingWriteOptions instead.
+    /// Setting a TTL is a compile-time error here. On a ring that supports TTLs, puts take ExpiringRingWriteOptions
+    /// instead.
     [[no_unique_address]] detail::NeedsExpiringRing<0> expires_in{};
 
     /// Setting an expiry time is a compile-time error here, for the same reason as `expires_in`.
@@ -63,7 +63,7 @@ decltype(auto) as_ring_options(const Given& options) {
     if constexpr (std::is_same_v<Wanted, Given>)
         return (options);
     else
-        return Wanted{.level = options.level, .sync = options.sync};
+        return Wanted{.context = options.context, .level = options.level, .sync = options.sync};
 }
 } // namespace detail
 

@@ -6,4 +6,4 @@
 
 using namespace kvilt;
 
-auto refused(presets::Dynamo& store) { return store.put("key", "value", {.expires_in = std::chrono::minutes(30)}); }
+auto refused(presets::Cassandra& store) { return store.put("key", "value", {.expires_in = std::chrono::minutes(30)}); }

@@ -1,4 +1,4 @@
-// expect: kvilt: these policies do not support TTLs on replicated data
+// expect: kvilt: a leader already orders the writes to each key
 #include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/partition/slots.hpp>

@@ -168,7 +168,7 @@ struct Of {
 
     // Also sets the switches that are not options, so call it right before each simulation.
     static void prepare(sim::RingSetting<Parts>& setting) {
-        if constexpr (has_deadlines<Conflict>)
+        if constexpr (has_deadlines<Conflict> && Conflict::total_order) // vector clocks use TTLs only with this R
             static_assert(Replication::reads == Plans::reads, "the tombstones of expired values depend on R");
         static_assert(!has_leader || keeps_partition || Replication::provides.has(Capability::reads_see_writes),
                       "with Ack::async the members cannot change");

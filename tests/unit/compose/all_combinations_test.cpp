@@ -157,6 +157,7 @@ const std::vector<ReplicationCase> replication_cases{
     {facts_of<replication::MultiLeader<3, 1>>() | facts_of<conflict::VectorClock<>>(), true, true, true, false},
     {facts_of<replication::MultiLeader<2, 3>>() | facts_of<conflict::Overwrite>(), true, false, true, false},
     with_leader<Ack::majority, conflict::Overwrite>(true),
+    with_leader<Ack::majority, conflict::Expiring>(true),
     with_leader<Ack::majority, conflict::Version>(true),
     with_leader<Ack::majority, conflict::LastWriteWins<>>(false),
     with_leader<Ack::majority, conflict::ExpiringLastWriteWins<>>(false),

@@ -12,9 +12,10 @@ using Lww = conflict::ExpiringLastWriteWins<>;
 
 namespace {
 
-OwnedCell stamped(const WriteStamp& by, Deadline deadline, Bytes value, Kind kind = Kind::put) {
+OwnedCell stamped(WriteStamp by, Deadline deadline, Bytes value, Kind kind = Kind::put) {
     std::string scratch;
-    return OwnedCell(Lww::write(nullptr, DeadlineStamp(deadline).bytes(), by, kind, value, scratch).value());
+    by.deadline = deadline;
+    return OwnedCell(Lww::write(nullptr, {}, by, kind, value, scratch).value());
 }
 
 // A wrong policy: a value beats the tombstone that took its place.
@@ -47,7 +48,7 @@ TEST_CASE("an expired value becomes the tombstone of an erase with the same time
     std::string scratch;
     const WriteStamp by{.node = {3}, .time = 7};
     const OwnedCell value = stamped(by, 100, "v");
-    const Cell expired = Lww::expired(value.cell(), scratch);
+    const Cell expired = Lww::expired(value.cell(), 100, scratch);
     CHECK(same_cell(expired, stamped(by, no_deadline, "", Kind::tombstone).cell()));
     std::string other;
     CHECK(same_cell(Lww::join(value.cell(), expired, other), expired));

@@ -12,8 +12,11 @@
 using Writer = std::pair<std::uint64_t, std::uint64_t>;
 
 struct VectorModel {
+    using Sibling = std::pair<std::string, kvilt::Deadline>;
+    static constexpr std::uint64_t deadline_flag = 1 << 14;
+
     std::map<Writer, std::uint64_t> vector{};
-    std::map<std::pair<Writer, std::uint64_t>, std::string> siblings{};
+    std::map<std::pair<Writer, std::uint64_t>, Sibling> siblings{};
 
     bool knows(const Writer& writer, std::uint64_t counter) const {
         const auto found = vector.find(writer);
@@ -41,9 +44,14 @@ struct VectorModel {
             model.vector[{node, incarnation}] = take(entries);
         }
         for (kvilt::Bytes values = cell.value; !rest.empty();) {
-            const auto entry = std::next(model.vector.begin(), static_cast<std::ptrdiff_t>(take(rest)));
-            const std::uint64_t behind = take(rest), bytes = take(rest);
-            model.siblings[{entry->first, entry->second - behind}] = values.substr(0, bytes);
+            const std::uint64_t index = take(rest), behind = take(rest), bytes = take(rest);
+            const auto entry = std::next(model.vector.begin(), static_cast<std::ptrdiff_t>(index % deadline_flag));
+            kvilt::Deadline deadline = kvilt::no_deadline;
+            if (index >= deadline_flag) {
+                deadline = kvilt::coding::load<kvilt::Deadline>(rest.data());
+                rest.remove_prefix(sizeof deadline);
+            }
+            model.siblings[{entry->first, entry->second - behind}] = Sibling(values.substr(0, bytes), deadline);
             values.remove_prefix(bytes);
         }
         return model;
@@ -65,11 +73,14 @@ struct VectorModel {
         kvilt::laws::OwnedCell made;
         put(made.stamp, context().size());
         made.stamp += context();
-        for (const auto& [dot, value] : siblings) {
+        for (const auto& [dot, sibling] : siblings) {
+            const auto& [value, deadline] = sibling;
             const auto entry = vector.find(dot.first);
-            put(made.stamp, static_cast<std::uint64_t>(std::distance(vector.begin(), entry)));
+            const auto index = static_cast<std::uint64_t>(std::distance(vector.begin(), entry));
+            put(made.stamp, deadline == kvilt::no_deadline ? index : index + deadline_flag);
             put(made.stamp, entry->second - dot.second);
             put(made.stamp, value.size());
+            made.stamp += kvilt::DeadlineStamp(deadline).bytes();
             made.value += value;
         }
         return made;
@@ -109,7 +120,8 @@ struct VectorModel {
                 const std::uint64_t dot = 1 + random.below(counter);
                 std::string value = "v" + std::to_string(dot) + std::string(random.one_in(9) ? 130 : 0, '-');
                 if (random.one_in(6)) value = std::string(random.below(2), '?');
-                model.siblings[{writer, dot}] = std::move(value);
+                model.siblings[{writer, dot}] = {std::move(value),
+                                                 random.one_in(4) ? 1 + random.below(2) : kvilt::no_deadline};
             }
         return model;
     }

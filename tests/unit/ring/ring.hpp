@@ -108,6 +108,9 @@ using SlottedLeaders = LeadersOf<partition::ScatterGather<partition::Slots<64>>,
 using RangedLeaders = LeadersOf<partition::Range>;
 // With two replicas, so that all nodes vote.
 using LeaderPair = LeadersOf<partition::ScatterGather<partition::Ring<16>>, LeaderWithAnyAck<2>>;
+// With leaders and compare-and-set. Has SSTables, but no scans. For one thread.
+using Versioned = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>, replication::LeaderFollower<3>,
+                        conflict::Version>;
 
 // ---- Helpers
 

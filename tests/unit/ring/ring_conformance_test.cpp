@@ -36,7 +36,6 @@ void test_ring(const char* name, std::vector<conformance::Hole> holes) {
 }
 
 const conformance::Hole no_compare_and_set{Operation::compare_and_set, conformance::no_arbiter};
-const conformance::Hole no_ttl{Operation::ttl, conformance::no_ttl_policy};
 
 } // namespace
 
@@ -45,12 +44,12 @@ TEST_CASE("a ring with last-write-wins passes the conformance suite") {
 }
 
 TEST_CASE("a ring with vector clocks passes the conformance suite") {
-    test_ring<conformance::OfStore<ring::Siblings>>("`Store`: ring, vector clocks", {no_compare_and_set, no_ttl});
+    test_ring<conformance::OfStore<ring::Siblings>>("`Store`: ring, vector clocks", {no_compare_and_set});
 }
 
 TEST_CASE("a leader-based ring passes the conformance suite") {
-    test_ring<conformance::OfStore<ring::Leaders>>(
-        "`Store`: ring, leaders", {{Operation::compare_and_set, conformance::no_leader_condition}, no_ttl});
+    test_ring<conformance::OfStore<ring::Leaders>>("`Store`: ring, leaders",
+                                                   {{Operation::compare_and_set, conformance::no_leader_condition}});
 }
 
 TEST_CASE("a client and a session pass the conformance suite") {

@@ -135,8 +135,8 @@ protected:
     template <class Key>
     Result<RemainingTtl> ttl_of(const std::optional<Key>& key) const {
         static_assert(S::template has<Capability::expires>,
-                      "kvilt: this store does not support TTLs: add the policy conflict::Expiring, or "
-                      "conflict::ExpiringLastWriteWins on a ring.");
+                      "kvilt: this store does not support TTLs: add the policy conflict::Expiring. A ring needs "
+                      "conflict::ExpiringLastWriteWins, conflict::VectorClock or replication::LeaderFollower.");
         if (!key) return RemainingTtl();
         return backend_->ttl(*key, at_.at());
     }

@@ -63,10 +63,10 @@ struct JoinWithout {
         actor = of;
         to.entry(of, counter, in_a, in_b);
     }
-    void sibling(std::uint64_t counter, Bytes value, bool of_a, bool of_b) {
+    void sibling(std::uint64_t counter, const Sibling& joined, bool of_a, bool of_b) {
         const bool added = !of_a && !of_b;
-        if (!added && drops(JoinedSibling{actor, counter, value, of_b})) return to.dropped(of_a);
-        to.sibling(counter, value, of_a, of_b);
+        if (!added && drops(JoinedSibling{actor, counter, joined.value, of_b})) return to.dropped(of_a);
+        to.sibling(counter, joined, of_a, of_b);
     }
     void dropped(bool of_a) { to.dropped(of_a); }
 };

@@ -3,16 +3,20 @@
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
 #include <algorithm>
 #include <bit>
+#include <compare>
+#include <string>
 
 // stamp   varint bytes of the vector | vector | for each sibling, by dot: varint index, varint behind, varint bytes
 // vector  for each actor, ascending: varint node, varint incarnation, varint counter
 // value   the siblings, concatenated
 // The dot of a sibling is (actor at index, its counter - behind).
+// A sibling with a TTL adds `deadline_flag` to its index, and its u64 deadline follows its size.
 namespace kvilt::conflict::detail {
 
 // Identifies a writer, as node << 32 | incarnation. A node that may have lost writes becomes a new actor.
@@ -29,6 +33,30 @@ constexpr std::size_t varint_bytes(std::uint64_t value) noexcept {
 }
 constexpr std::size_t entry_bytes(Actor actor, std::uint64_t counter) noexcept {
     return varint_bytes(actor >> 32) + varint_bytes(actor & 0xffff'ffff) + varint_bytes(counter);
+}
+
+// A stamp is too short to have this many entries, so the flag never collides with an index.
+inline constexpr std::uint64_t deadline_flag = 1 << 14;
+static_assert(stamp_bytes_max / 3 < deadline_flag);
+
+// One of the concurrent values of a cell.
+struct Sibling {
+    Bytes value{};
+    Deadline deadline = no_deadline;
+    friend std::strong_ordering operator<=>(const Sibling&, const Sibling&) = default;
+};
+
+constexpr std::size_t dot_bytes(std::uint64_t index, std::uint64_t behind, const Sibling& sibling) noexcept {
+    const std::size_t rest = varint_bytes(behind) + varint_bytes(sibling.value.size());
+    if (sibling.deadline == no_deadline) return varint_bytes(index) + rest;
+    return varint_bytes(index + deadline_flag) + rest + sizeof(Deadline);
+}
+inline void append_dot(std::string& to, std::uint64_t index, std::uint64_t behind, const Sibling& sibling) {
+    const bool expires = sibling.deadline != no_deadline;
+    coding::append_varint(to, expires ? index + deadline_flag : index);
+    coding::append_varint(to, behind);
+    coding::append_varint(to, sibling.value.size());
+    if (expires) coding::append(to, sibling.deadline);
 }
 
 // Iterates over the entries of a version vector. At the end, the actor is no_actor. Safe on arbitrary input.
@@ -63,19 +91,23 @@ public:
     bool done() const noexcept { return done_; }
     std::uint64_t index() const noexcept { return index_; }
     std::uint64_t behind() const noexcept { return behind_; }
-    Bytes value() const noexcept { return value_; }
+    Bytes value() const noexcept { return sibling_.value; }
+    const Sibling& sibling() const noexcept { return sibling_; }
 
     void next() noexcept {
         done_ = dots_.rest().empty();
         index_ = dots_.varint();
         behind_ = dots_.varint();
-        value_ = values_.bytes(dots_.varint());
+        sibling_ = {values_.bytes(dots_.varint())};
+        if (index_ < deadline_flag) return;
+        index_ -= deadline_flag;
+        sibling_.deadline = dots_.fixed<Deadline>();
     }
 
 private:
     coding::Reader dots_;
     coding::Reader values_;
-    Bytes value_{};
+    Sibling sibling_{};
     std::uint64_t index_ = 0;
     std::uint64_t behind_ = 0;
     bool done_ = true;
@@ -105,7 +137,7 @@ public:
         const bool there = vector_.actor() == actor && !siblings_.done() && siblings_.index() == vector_.index();
         return there ? vector_.counter() - siblings_.behind() : no_dot;
     }
-    Bytes value() const noexcept { return siblings_.value(); }
+    const Sibling& sibling() const noexcept { return siblings_.sibling(); }
     void next_sibling() noexcept { siblings_.next(); }
     void skip(Actor actor) noexcept {
         if (vector_.actor() == actor) vector_.next();
@@ -125,6 +157,7 @@ struct NewSibling {
     Actor actor = no_actor;
     std::uint64_t counter = 0;
     Bytes value{};
+    Deadline deadline = no_deadline;
 };
 
 template <class Visit>
@@ -133,12 +166,14 @@ void visit_siblings(JoinInput& a, JoinInput& b, Actor actor, Visit& visit) {
     while (true) {
         const std::uint64_t dot_a = a.dot(actor), dot_b = b.dot(actor), dot = std::min(dot_a, dot_b);
         if (dot == JoinInput::no_dot) return;
-        if (dot_a == dot_b)
-            visit.sibling(dot, std::max(a.value(), b.value()), a.value() >= b.value(), b.value() >= a.value());
-        else if (dot_a < dot_b)
-            dot > in_b ? visit.sibling(dot, a.value(), true, false) : visit.dropped(true);
-        else
-            dot > in_a ? visit.sibling(dot, b.value(), false, true) : visit.dropped(false);
+        if (dot_a == dot_b) {
+            const std::strong_ordering order = a.sibling() <=> b.sibling();
+            visit.sibling(dot, order < 0 ? b.sibling() : a.sibling(), order >= 0, order <= 0);
+        } else if (dot_a < dot_b) {
+            dot > in_b ? visit.sibling(dot, a.sibling(), true, false) : visit.dropped(true);
+        } else {
+            dot > in_a ? visit.sibling(dot, b.sibling(), false, true) : visit.dropped(false);
+        }
         if (dot_a == dot) a.next_sibling();
         if (dot_b == dot) b.next_sibling();
     }
@@ -146,7 +181,7 @@ void visit_siblings(JoinInput& a, JoinInput& b, Actor actor, Visit& visit) {
 
 // Visits the join of `a`, `b` and `added`, in the order of the stamp format:
 //   visit.entry(actor, counter, counter in a, counter in b)
-//   visit.sibling(counter of the dot, value, whether `a` has the same sibling, whether `b` has it)
+//   visit.sibling(counter of the dot, Sibling, whether `a` has the same sibling, whether `b` has it)
 //   visit.dropped(whether it was a sibling of `a`)
 // A sibling survives if both inputs have it, or if the other input's vector does not cover its dot. If a faulty node
 // has reused a dot for two values, the greater value wins, so that all replicas still converge.
@@ -159,7 +194,7 @@ void visit_join(JoinInput a, JoinInput b, NewSibling added, Visit& visit) {
         visit.entry(actor, std::max({in_a, in_b, actor == added.actor ? added.counter : 0}), in_a, in_b);
         visit_siblings(a, b, actor, visit);
         if (actor == added.actor) {
-            visit.sibling(added.counter, added.value, false, false);
+            visit.sibling(added.counter, Sibling{added.value, added.deadline}, false, false);
             added.actor = no_actor;
         }
         a.skip(actor);
@@ -210,6 +245,10 @@ inline bool well_formed_cell(const Cell& cell) noexcept {
     while (!rest.rest().empty()) {
         std::uint64_t index = 0, behind = 0, bytes = 0;
         if (!read_canonical(rest, index) || !read_canonical(rest, behind) || !read_canonical(rest, bytes)) return false;
+        if (index >= deadline_flag) {
+            index -= deadline_flag;
+            if (rest.fixed<Deadline>() == no_deadline || !rest.ok()) return false;
+        }
         for (; at.index() < index && at.actor() != no_actor; at.next()) last_dot = 0;
         if (at.index() != index || at.actor() == no_actor || behind >= at.counter()) return false;
         if (at.counter() - behind <= last_dot || bytes > value_left) return false;

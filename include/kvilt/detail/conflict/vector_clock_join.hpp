@@ -19,12 +19,12 @@ public:
         ++entries;
         counter_ = counter;
     }
-    void sibling(std::uint64_t dot, Bytes bytes, bool of_a, bool of_b) noexcept {
+    void sibling(std::uint64_t dot, const Sibling& kept, bool of_a, bool of_b) noexcept {
         equals_a = equals_a && of_a;
         equals_b = equals_b && of_b;
-        dots_bytes += varint_bytes(entries - 1) + varint_bytes(counter_ - dot) + varint_bytes(bytes.size());
-        value = bytes;
-        value_bytes += bytes.size();
+        dots_bytes += dot_bytes(entries - 1, counter_ - dot, kept);
+        value = kept.value;
+        value_bytes += kept.value.size();
         ++siblings;
     }
     void dropped(bool of_a) noexcept { (of_a ? equals_a : equals_b) = false; }
@@ -52,7 +52,7 @@ struct VectorWriter {
         coding::append_varint(to, actor & 0xffff'ffff);
         coding::append_varint(to, counter);
     }
-    void sibling(std::uint64_t, Bytes, bool, bool) noexcept {}
+    void sibling(std::uint64_t, const Sibling&, bool, bool) noexcept {}
     void dropped(bool) noexcept {}
 };
 
@@ -65,10 +65,8 @@ struct DotWriter {
         ++entries;
         counter_now = counter;
     }
-    void sibling(std::uint64_t dot, Bytes bytes, bool, bool) {
-        coding::append_varint(to, entries - 1);
-        coding::append_varint(to, counter_now - dot);
-        coding::append_varint(to, bytes.size());
+    void sibling(std::uint64_t dot, const Sibling& kept, bool, bool) {
+        append_dot(to, entries - 1, counter_now - dot, kept);
     }
     void dropped(bool) noexcept {}
 };
@@ -77,7 +75,7 @@ struct ValueWriter {
     std::string& to;
 
     void entry(Actor, std::uint64_t, std::uint64_t, std::uint64_t) noexcept {}
-    void sibling(std::uint64_t, Bytes bytes, bool, bool) { to.append(bytes); }
+    void sibling(std::uint64_t, const Sibling& kept, bool, bool) { to.append(kept.value); }
     void dropped(bool) noexcept {}
 };
 
@@ -93,14 +91,12 @@ struct PrunedWriter {
         actor = of;
         counter_now = counter;
     }
-    void sibling(std::uint64_t dot, Bytes bytes, bool, bool) {
+    void sibling(std::uint64_t dot, const Sibling& kept, bool, bool) {
         if (actor != no_actor) {
             VectorWriter{vector}.entry(std::exchange(actor, no_actor), counter_now, 0, 0);
             ++entries;
         }
-        coding::append_varint(dots, entries - 1);
-        coding::append_varint(dots, counter_now - dot);
-        coding::append_varint(dots, bytes.size());
+        append_dot(dots, entries - 1, counter_now - dot, kept);
     }
     void dropped(bool) noexcept {}
 };

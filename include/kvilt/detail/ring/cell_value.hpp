@@ -1,6 +1,7 @@
 // Reduces a cell to the one value that a plain read returns.
 #pragma once
 
+#include <kvilt/backend/backend.hpp>
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
@@ -50,6 +51,16 @@ void for_each_sibling(const Cell& cell, Use&& use) {
     } else {
         C::for_each_value(cell, use);
     }
+}
+
+// Returns the time until the last value of the cell expires, or an empty optional if there is no value.
+template <has_deadlines C>
+RemainingTtl remaining_ttl(const std::optional<Cell>& cell, Deadline now) {
+    if (!cell || C::values(*cell) == 0) return std::nullopt;
+    if constexpr (C::total_order)
+        return C::ttl(C::deadline(*cell), now);
+    else
+        return C::ttl(C::last_deadline(*cell), now);
 }
 
 template <ConflictPolicy C>

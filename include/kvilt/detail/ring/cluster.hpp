@@ -86,6 +86,7 @@ public:
         cluster->nodes_.grow(cluster->placement().nodes());
         KVILT_TRY(cluster->begin());
         KVILT_TRY(cluster->opening_.create_manifest());
+        if (marks_first_ttl<C> && cluster->ttl_state_.in_use()) KVILT_TRY(cluster->opening_.add_ttl_marker());
         (void)cluster->share_generations(); // a node that misses them learns them later
         cluster->deliver_hints_after_opening();
         if constexpr (members_can_change<Ring>) // if a source is down, they receive them when the change goes on
@@ -190,9 +191,8 @@ public:
         requires has_deadlines<C>
     {
         RemainingTtl left;
-        KVILT_TRY(read(key, at.level, front(), [&](const auto& cell, const auto&) {
-            if (cell && C::values(*cell) != 0) left = C::ttl(C::deadline(*cell), front_->wall_us());
-        }));
+        KVILT_TRY(read(key, at.level, front(),
+                       [&](const auto& cell, const auto&) { left = remaining_ttl<C>(cell, front_->wall_us()); }));
         return left;
     }
 
@@ -217,13 +217,14 @@ public:
 
     // ---- requests that the front or a node coordinates
 
-    Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options, NodeId via) {
-        if constexpr (has_deadlines<C>) {
-            const DeadlineStamp deadline(options.has_deadline() ? options.deadline(front_->wall_us()) : no_deadline);
-            return write({key, Kind::put, value, deadline.bytes(), options.level, options.sync}, via);
-        } else {
-            return write({key, Kind::put, value, options.context, options.level, options.sync}, via);
-        }
+    template <class See = IgnoredCell> // called with the written cell
+    Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options, NodeId via, See see = {}) {
+        Deadline deadline = no_deadline;
+        if constexpr (has_deadlines<C>)
+            if (options.has_deadline()) deadline = options.deadline(front_->wall_us());
+        auto written = write({key, Kind::put, value, options.context, options.level, options.sync, deadline}, via, see);
+        if (deadline != no_deadline) ttl_state_.note_deadline(deadline); // a failed write may have taken effect, too
+        return written;
     }
     // Every write of a client enters here. Errc::invalid_argument: its context was not read from its key.
     template <class See = IgnoredCell> // called with the written cell
@@ -240,6 +241,8 @@ public:
     Result<WriteSummary> replicate(const WriteRequest& request, NodeId via, See see = {}) {
         KVILT_TRY(check_sizes(request.key.size(), request.value.size()));
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
+        if constexpr (marks_first_ttl<C>)
+            if (request.deadline != no_deadline) KVILT_TRY(ttl_state_.enable(opening_, nodes_));
         bool must_prune = false;
         const auto write_once = [&](Coordinator& coordinator) -> Result<WriteSummary> {
             const typename Gate::Pass pass(nodes_.gate());
@@ -392,6 +395,7 @@ public:
     kvilt::detail::InProcessNetwork& network() noexcept { return nodes_.network(); }
     auto& operator_mutex() noexcept { return operator_mutex_; } // held while nodes start, stop or are repaired
     auto& upkeep() noexcept { return upkeep_; }
+    auto& ttl_state() const noexcept { return ttl_state_; }
     const auto& disk() const noexcept { return opening_.disk(); }
     auto& load_meter() const noexcept { return load_meter_; }
     RingLoad load() const {
@@ -657,9 +661,9 @@ private:
           nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)) {}
 
     RingContext<Ring> context() {
-        return {nodes_.placement(),   nodes_.network(),         environment_,
-                options_.replication, options_.conflict,        &nodes_,
-                stamp_clock_.get(),   &nodes_.election_locks(), nodes_.lag_observer()};
+        return {nodes_.placement(),    nodes_.network(), environment_,       options_.replication,
+                options_.conflict,     &nodes_,          stamp_clock_.get(), &nodes_.election_locks(),
+                nodes_.lag_observer(), &ttl_state_};
     }
 
     Result<void> isolate_disks() {
@@ -706,6 +710,8 @@ private:
         front_->set_failure_detector(&nodes_);
         front_->set_election_locks(&nodes_.election_locks());
         front_->set_lag_observer(nodes_.lag_observer());
+        front_->set_ttl_state(&ttl_state_);
+        if (marks_first_ttl<C> ? opening_.has_ttl_marker() : has_deadlines<C>) ttl_state_.set_in_use();
         return start_all(std::move(engines));
     }
 
@@ -751,6 +757,7 @@ private:
     }
     Result<std::unique_ptr<Node>> prepare_member(NodeId node, std::unique_ptr<Engine> engine) {
         KVILT_TRY_ASSIGN(member, Node::prepare(node, std::move(engine), context()));
+        if constexpr (marks_first_ttl<C>) KVILT_TRY(ttl_state_.share_marker(member->metadata()));
         if (member->metadata().fence_epoch() < front_->fence_epoch())
             KVILT_TRY(member->enter_fence_epoch(front_->fence_epoch()));
         return member;
@@ -844,6 +851,7 @@ private:
 
     Options options_;
     Environment environment_;
+    mutable TtlState<typename P::Threads> ttl_state_{};
     RingNodes<Ring> nodes_;
     // One clock for all coordinators. They share a wall clock, so none of them refuses another's stamps for being
     // ahead.

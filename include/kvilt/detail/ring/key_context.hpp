@@ -16,9 +16,9 @@
 
 namespace kvilt::cluster {
 
-// Whether the context of a write comes from a read. Under a policy with TTLs it is the deadline instead.
+// Whether the context of a write comes from a read.
 template <class C>
-inline constexpr bool has_contexts = (C::needs_current_value || !C::total_order) && !has_deadlines<C>;
+inline constexpr bool has_contexts = C::needs_current_value || !C::total_order;
 
 inline std::uint64_t context_checksum(Bytes key, Bytes context) noexcept {
     return checksum64(context, checksum64(key, 0));

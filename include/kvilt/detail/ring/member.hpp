@@ -64,6 +64,7 @@ struct RingContext {
     typename Ring::StampClock* shared_clock = nullptr; // one clock for all nodes of a process; null if each has its own
     ElectionLocks<typename Ring::Threads>* election_locks = nullptr;
     LagObserver* lag_observer = nullptr;
+    const TtlState<typename Ring::Threads>* ttl_state = nullptr; // null if no value ever has a TTL
 };
 
 // A running node, from the opening of its engine until it stops. Stores and simulations use the same type. Thread-safe
@@ -247,6 +248,7 @@ private:
         coordinator_.set_failure_detector(context.failure_detector);
         coordinator_.set_election_locks(context.election_locks);
         coordinator_.set_lag_observer(context.lag_observer);
+        coordinator_.set_ttl_state(context.ttl_state);
         coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         replica_store_.follow(context.placement.splits());
         if (metadata_.closed_cleanly()) {

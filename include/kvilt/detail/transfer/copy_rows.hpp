@@ -136,6 +136,13 @@ inline DeadlineStamp deadline_after(std::chrono::microseconds left) {
     return DeadlineStamp(kvilt::deadline_after(left, system_time()));
 }
 
+// A ring needs a second read to report a TTL, which a copy skips if the ring has never stored one.
+template <class Backend>
+bool may_have_ttls([[maybe_unused]] Backend& backend) {
+    if constexpr (requires { backend.ttl_state(); }) return backend.ttl_state().in_use();
+    return true;
+}
+
 // Adds the cursor's current entry to the batch, together with its deadline.
 template <class S, class Cursor>
 Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
@@ -143,6 +150,8 @@ Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
         to.add({.key = rows.key(), .cell = {.value = rows.value()}});
     } else if constexpr (Provides<BackendOf<S>, Capability::deadlines>) {
         to.add({.key = rows.key(), .cell = rows.cell()});
+    } else if (!may_have_ttls(detail::BackendAccess::backend(from))) {
+        to.add({.key = rows.key(), .cell = {.value = rows.value()}});
     } else {
         KVILT_TRY_ASSIGN(left, detail::BackendAccess::backend(from).ttl(rows.key(), {}));
         if (left) to.add({.key = rows.key(), .cell = {.stamp = deadline_after(*left).bytes(), .value = rows.value()}});
@@ -209,6 +218,7 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
         } else {
             KVILT_TRY(detail::view_value(backend, keys[n], {}, [&](Bytes value) { values[n].value = value; }));
             if constexpr (S::template has<Capability::expires>) {
+                if (!may_have_ttls(backend)) continue;
                 KVILT_TRY_ASSIGN(left, backend.ttl(keys[n], {}));
                 if (left)
                     values[n].deadline = DeadlineStamp::read({.stamp = deadline_after(*left).bytes()});

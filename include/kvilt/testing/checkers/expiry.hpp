@@ -1,7 +1,8 @@
-// Adapts histories with TTLs to the register checkers. See docs/design/testing.md.
+// Adapts histories with TTLs to the other checkers. See docs/design/testing.md.
 #pragma once
 
 #include <kvilt/testing/checkers/operations.hpp>
+#include <kvilt/testing/checkers/sibling_operations.hpp>
 
 #include <algorithm>
 
@@ -36,6 +37,28 @@ inline Operations with_expiries(const Operations& operations) {
             erase.end_us = std::min(erase.end_us, read.end_us);
         }
         all.push_back(erase);
+    }
+    return all;
+}
+
+/// Returns a copy of a history with siblings in which every TTL expiry is modeled as an erase of one sibling.
+///
+/// The erase counts as acknowledged at the end of the first read that lacks the sibling even though its write had been
+/// acknowledged. Without such a read, its outcome is unknown. This assumes that reads see acknowledged writes.
+inline SiblingOperations with_expiries(const SiblingOperations& operations) {
+    SiblingOperations all = operations;
+    for (const SiblingOperation& each : operations) {
+        const Operation& write = each.operation;
+        if (!write.expires || write.outcome == Operation::Outcome::failed) continue;
+        Operation erase{.client = write.client, .kind = Operation::Kind::erase, .start_us = write.start_us};
+        erase.outcome = Operation::Outcome::unknown;
+        for (const auto& [read, values] : operations) {
+            if (read.kind != Operation::Kind::read || read.outcome != Operation::Outcome::ok) continue;
+            if (!write.before(read) || std::find(values.begin(), values.end(), write.value) != values.end()) continue;
+            erase.outcome = Operation::Outcome::ok;
+            erase.end_us = std::min(erase.end_us, read.end_us);
+        }
+        all.push_back({erase, {write.value}});
     }
     return all;
 }

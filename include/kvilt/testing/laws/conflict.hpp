@@ -44,10 +44,12 @@ std::string check_cell(const Cell& cell) {
         return "a cell has siblings, but the policy neither declares them nor defines merged()";
     if (!same_cell(C::join(cell, cell, scratch), cell)) return "join is not idempotent";
     if (!C::covers(cell, cell)) return "a cell does not cover itself";
-    if constexpr (has_deadlines<C>) {
-        const Cell expired = C::expired(cell, scratch);
-        if (!C::well_formed(expired) || C::values(expired) != 0 || C::deadline(expired) != no_deadline)
-            return "expired() does not return a tombstone";
+    if constexpr (expires_without_leader<C>) {
+        if (C::deadline(cell) == no_deadline) return {};
+        const Cell expired = C::expired(cell, C::deadline(cell), scratch);
+        if (!C::well_formed(expired) || C::values(expired) >= values.size() ||
+            C::deadline(expired) <= C::deadline(cell))
+            return "expired() does not remove the expired values";
         if (!C::covers(expired, cell)) return "the tombstone of an expired value does not cover the value";
         if (C::time(expired) != C::time(cell)) return "the tombstone of an expired value has a different timestamp";
     }

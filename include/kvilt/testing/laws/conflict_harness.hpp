@@ -144,11 +144,10 @@ private:
         const Copy told = blind ? Copy{} : client;
         if (std::string wrong = observe_time(replica, told); !wrong.empty()) return wrong;
         const Kind kind = random_.one_in(4) ? Kind::tombstone : Kind::put;
-        std::string context = told.there ? C::context(told.owned.cell()) : std::string();
-        if constexpr (has_deadlines<C>)
-            if (random_.one_in(2)) context = DeadlineStamp(random_.below(3)).bytes();
+        const std::string context = told.there ? C::context(told.owned.cell()) : std::string();
         const std::string value = kind == Kind::put ? new_value() : std::string();
-        const WriteStamp stamp = stamp_of(replica);
+        WriteStamp stamp = stamp_of(replica);
+        if (has_deadlines<C> && now_us_ % 2 == 0) stamp.deadline = now_us_ % 3;
         const Cell there = replica.now.owned.cell();
         const Cell* const present = C::needs_current_value && replica.now.there ? &there : nullptr;
         std::string scratch, other_room;
@@ -162,7 +161,9 @@ private:
         if (told.there && !C::covers(*left, told.owned.cell())) return "a write does not cover its context";
         if (present != nullptr && !C::covers(*left, there)) return "a write does not cover the current cell";
         sample(*left);
-        if constexpr (has_deadlines<C>) sample(C::expired(*left, other_room));
+        if constexpr (expires_without_leader<C>)
+            if (const Deadline first = C::deadline(*left); first != no_deadline)
+                sample(C::expired(*left, first, other_room));
         if (const std::string other = value + "'"; random_.one_in(4))
             if (const auto tie = C::write(present, context, stamp, Kind::put, other, other_room)) sample(*tie);
         client = modelled(replica.now, told, kind, *left); // the response to a write carries its context

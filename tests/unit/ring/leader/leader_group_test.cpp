@@ -64,7 +64,7 @@ public:
         Cell cell;
         LeaderWrite made;
         const Message request{.key = key, .payload = value};
-        REQUIRE(group_->update(request, scratch, cell, made.before).value().done);
+        REQUIRE(group_->update(request, 0, scratch, cell, made.before).value().done);
         made.at = Order::position(cell);
         made.stamp = cell.stamp;
         made.value = cell.value;
@@ -327,6 +327,11 @@ TEST_CASE("the stamps of leaders are as documented in docs/formats/stamps.md") {
     CHECK(put.stamp == Bytes("\2\1\0\0\0\0\0\0\4\3\0\0\0\0\0\0\0", 17));
     CHECK(Order::well_formed(put));
     std::string other;
+    std::string with_deadline;
+    const Cell expiring = Order::make({0x0102, 0x0304}, Kind::put, "v", with_deadline, 0x0506);
+    CHECK(expiring.stamp == std::string("\2\1\0\0\0\0\0\0\4\3\0\0\0\0\0\0\6\5\0\0\0\0\0\0\0", 25));
+    CHECK(Order::well_formed(expiring));
+    CHECK_FALSE(Order::well_formed({Kind::put, with_deadline.substr(0, 24) + '\1', ""})); // a tombstone has no deadline
     const Cell erased = Order::make({0x0102, 0x0305}, Kind::tombstone, "", other);
     CHECK(erased.stamp.back() == '\1');
     CHECK(Order::values(erased) == 0);

@@ -11,9 +11,6 @@ using namespace ring;
 
 namespace {
 
-using Versioned = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>, replication::LeaderFollower<3>,
-                        conflict::Version>;
-
 template <class S>
 S open(MemoryWorld& world) {
     return S::open("ring", small<S>(), world.environment()).value();

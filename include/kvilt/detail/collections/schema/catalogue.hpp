@@ -141,7 +141,7 @@ private:
             KVILT_TRY_ASSIGN(present, merge_siblings(key, std::move(siblings)));
             if (present != expected) return false;
             typename BackendOf<S>::PutOptions options{.sync = Provides<BackendOf<S>, Capability::durable>};
-            if constexpr (!Provides<BackendOf<S>, Capability::expires>) options.context = std::move(context);
+            options.context = std::move(context);
             KVILT_TRY(backend.write(key, desired, Always(), options));
             return true;
         } else {

@@ -27,13 +27,7 @@ public:
 
     Result<WriteSummary> put(Bytes key, Bytes value, const RingPutOptions<Conflict>& options) const {
         KVILT_TRY(requests_.cluster.check());
-        if constexpr (has_deadlines<Conflict>) {
-            const Deadline now = requests_.cluster->front_coordinator().wall_us();
-            const DeadlineStamp deadline(options.has_deadline() ? options.deadline(now) : no_deadline);
-            return write({key, Kind::put, value, deadline.bytes(), options.level, options.sync});
-        } else {
-            return write({key, Kind::put, value, options.context, options.level, options.sync});
-        }
+        return requests_.cluster->put(key, value, options, requests_.via, write_observer(key));
     }
 
     // If the policy keeps siblings, the erase covers what the session can see.
@@ -46,7 +40,8 @@ public:
                     if (cell) context = cluster::context_of<Conflict>(key, *cell);
                 }));
         requests_.cluster->upkeep().has_tombstones.store(true);
-        return write({key, Kind::tombstone, {}, context, options.level, options.sync});
+        return requests_.cluster->write({key, Kind::tombstone, {}, context, options.level, options.sync}, requests_.via,
+                                        write_observer(key));
     }
 
     template <class Use>
@@ -131,13 +126,16 @@ private:
         return complete;
     }
 
-    Result<WriteSummary> write(cluster::WriteRequest&& request) const {
-        const Bytes key = request.key;
-        const std::uint64_t fence_epoch = this->fence_epoch();
-        return requests_.cluster->write(std::move(request), requests_.via, [&](const std::optional<Cell>& cell) {
-            if (cell) remember(key, *cell, fence_epoch, false);
-        });
-    }
+    // Remembers the cell of a write that is about to start.
+    struct WriteObserver {
+        const SessionRequests& session;
+        Bytes key;
+        std::uint64_t fence_epoch;
+        void operator()(const std::optional<Cell>& cell) const {
+            if (cell) session.remember(key, *cell, fence_epoch, false);
+        }
+    };
+    WriteObserver write_observer(Bytes key) const { return {*this, key, fence_epoch()}; }
 
     void remember(Bytes key, const Cell& cell, std::uint64_t fence_epoch, bool replaces) const {
         auto found = memory_->keys.find(std::string(key));

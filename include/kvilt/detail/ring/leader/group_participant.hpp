@@ -126,26 +126,37 @@ public:
     }
 
     // Orders and stores the next write of the group. The bytes of `made` point into the request and into `scratch`;
-    // `before` is the position of the write before it. The status is not `done` if this node does not lead.
-    Result<GroupStatus> update(const Message& request, std::string& scratch, Cell& made, Position& before) {
+    // `before` is the position of the write before it. The status is not `done` if this node does not lead. A value
+    // that has expired at `now` counts as absent when the request's context is checked.
+    Result<GroupStatus> update(const Message& request, Deadline now, std::string& scratch, Cell& made,
+                               Position& before) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY(state_.reload_after_failure());
         if (leading_term() == 0) return make_status(false);
         Result<void> legal;
         KVILT_TRY_ASSIGN(present, replica_store_.read(request.shard, request.key, [&](const Cell& cell) {
-            legal = C::check(&cell, request.context);
+            legal = C::check(C::deadline(cell) <= now ? nullptr : &cell, request.context);
         }));
         if (!present) legal = C::check(nullptr, request.context);
         KVILT_TRY(legal);
         before = state_.position();
-        const Position at{leading_term(), before.sequence + 1};
-        made = C::make(at, request.write_kind, request.payload, scratch);
-        if (auto written = write(at, request.shard, request.key, made); !written) {
-            if (!kvilt::detail::NoWait::is_refusal(written.error())) step_down();
-            return std::unexpected(std::move(written).error());
-        }
-        recent_.add(at.sequence, request.shard, request.key, made.stamp.size() + made.value.size());
+        made = C::make(next_position(), request.write_kind, request.payload, scratch, request.deadline);
+        KVILT_TRY(write_as_leader(request.shard, request.key, made));
         return make_status(true);
+    }
+
+    // If the value of `key` has expired at `now`, erases it with the group's next write. Sets `current` to the key's
+    // cell, which a concurrent write may have replaced. Does nothing if this node does not lead.
+    Result<void> expire(ShardId shard, Bytes key, Deadline now, CellBuffer& current) {
+        KVILT_TRY_ASSIGN(lock, lock_for_client());
+        KVILT_TRY(state_.reload_after_failure());
+        if (leading_term() == 0) return {};
+        KVILT_TRY_ASSIGN(present,
+                         replica_store_.read_cold(shard, key, [&](const Cell& cell) { current.assign(cell); }));
+        if (!present || C::deadline(*current.cell()) > now) return {};
+        std::string scratch;
+        current.assign(C::make(next_position(), Kind::tombstone, {}, scratch));
+        return write_as_leader(shard, key, *current.cell());
     }
 
     // Stores the write at `at` if this node is at the position `before`. The status is `done` if this node has all
@@ -272,6 +283,19 @@ private:
         return true;
     }
 
+    Position next_position() const noexcept { return {leading_term(), state_.position().sequence + 1}; }
+
+    // Stores a cell that this leader has made for next_position().
+    Result<void> write_as_leader(ShardId shard, Bytes key, const Cell& cell) {
+        const Position at = C::position(cell);
+        if (auto written = write(at, shard, key, cell); !written) {
+            if (!kvilt::detail::NoWait::is_refusal(written.error())) step_down();
+            return written;
+        }
+        recent_.add(at.sequence, shard, key, cell.stamp.size() + cell.value.size());
+        return {};
+    }
+
     Result<void> write(Position at, ShardId shard, Bytes key, const Cell& cell) {
         EngineBatch records;
         records.add(replica_store_.stored(shard, key), cell);
@@ -302,7 +326,8 @@ private:
                     }
                     if (C::position(cell) <= position) return true;
                     const Kind kind = C::values(cell) == 0 ? Kind::tombstone : Kind::put;
-                    records.add(replica_store_.stored(shard, key), C::make({term, ++last}, kind, cell.value, scratch));
+                    records.add(replica_store_.stored(shard, key),
+                                C::make({term, ++last}, kind, cell.value, scratch, C::deadline(cell)));
                     keys.emplace_back(key);
                     return true;
                 }));

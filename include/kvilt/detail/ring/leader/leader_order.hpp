@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
+#include <kvilt/core/ring_ttl_options.hpp>
 #include <kvilt/detail/ring/leader/position.hpp>
 #include <kvilt/replication/concept.hpp>
 
@@ -12,20 +13,30 @@ namespace kvilt::cluster {
 
 // Replaces the store's own conflict policy C in the engines of such a ring. One node orders the writes of a key, so
 // concurrent writes need no join. It takes from C whether a write must name the version that it replaces, and checks
-// that exactly. Stamp: u64 term | u64 sequence | u8 flags: 1 for a tombstone. Context: the first 16 bytes of the stamp.
+// that exactly. Only the leader replaces an expired value, so there is no expired(): see GroupParticipant::expire().
+//   stamp     u64 term | u64 sequence | u64 deadline, if the value has a TTL | u8 flags: 1 for a tombstone
+//   context   the first 16 bytes of the stamp
 template <ConflictPolicy C>
 struct LeaderOrder {
     using Options = typename C::Options;
     static constexpr Slot slot = Slot::conflict;
     static constexpr std::string_view name = C::name;
     static constexpr std::string_view format = "leader_order/1";
-    static constexpr Capabilities provides = C::provides;
+    static constexpr Capabilities provides = C::provides | Capabilities{Capability::expires};
     static constexpr Capabilities needs = C::needs;
     static constexpr bool total_order = true;
     static constexpr std::size_t stamp_bytes = Position::bytes + 1;
     static constexpr bool compares = C::total_order && requires { requires C::needs_current_value; };
     static constexpr bool needs_current_value = compares;
     static Result<void> validate(const Options& options) { return C::validate(options); }
+
+    using PutOptions = ExpiringRingWriteOptions;
+    static constexpr bool marks_first_ttl = true;
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept { return ttl_until(deadline, now); }
+    static Deadline deadline(const Cell& cell) noexcept {
+        if (cell.stamp.size() != stamp_bytes + sizeof(Deadline)) return no_deadline;
+        return coding::load<Deadline>(cell.stamp.data() + Position::bytes);
+    }
 
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return covers(a, b) ? a : b; }
     static bool covers(const Cell& a, const Cell& b) noexcept { return position(a) >= position(b); }
@@ -46,7 +57,8 @@ struct LeaderOrder {
     }
 
     static bool well_formed(const Cell& cell) noexcept {
-        if (cell.kind != Kind::put || cell.stamp.size() != stamp_bytes) return false;
+        if (cell.kind != Kind::put) return false;
+        if (cell.stamp.size() != stamp_bytes && (deadline(cell) == no_deadline || erased(cell))) return false;
         if (position(cell).term == 0 || position(cell).sequence == 0) return false;
         const auto flags = static_cast<std::uint8_t>(cell.stamp.back());
         return flags == 0 ? cell.value.size() <= value_bytes_max : flags == 1 && cell.value.empty();
@@ -73,10 +85,11 @@ struct LeaderOrder {
         }
     }
 
-    static Cell make(Position at, Kind kind, Bytes value, std::string& scratch) {
+    static Cell make(Position at, Kind kind, Bytes value, std::string& scratch, Deadline deadline = no_deadline) {
         const bool erases = kind == Kind::tombstone;
         scratch.clear();
         at.append_to(scratch);
+        if (!erases && deadline != no_deadline) coding::append(scratch, deadline);
         scratch.push_back(erases ? '\1' : '\0');
         return {Kind::put, scratch, erases ? Bytes() : value};
     }
@@ -85,7 +98,7 @@ struct LeaderOrder {
     static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
         KVILT_TRY(check(present, context));
-        return make({by.incarnation, by.time + 1}, kind, value, scratch);
+        return make({by.incarnation, by.time + 1}, kind, value, scratch, by.deadline);
     }
 
 private:

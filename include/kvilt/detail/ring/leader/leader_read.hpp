@@ -20,6 +20,9 @@ namespace kvilt::cluster {
 // many replicas as the plan needs must accept it, and must have all writes up to the one that is returned; the
 // operation brings those that lack some up to date first. So every later leader has the result, and the result includes
 // every write that was acknowledged before the read.
+//
+// A leader that finds an expired value erases it and returns the tombstone. The followers must then have that write
+// like any other, so the value stays absent whatever the clock of a later leader shows.
 template <class Coordinator>
 class LeaderRead : public FollowerCatchUp<Coordinator> {
 public:
@@ -76,6 +79,12 @@ private:
         ask_for_it(chosen, no_node);
     }
 
+    // Only the leader may decide that a value has expired.
+    void repeat_at_leader() {
+        level_ = ConsistencyLevel::standard;
+        begin();
+    }
+
     void ask_for_it(NodeId node, NodeId leader) {
         Message request{.leader = leader, .shard = shard_};
         describe(request);
@@ -92,7 +101,9 @@ private:
         stood_by_.clear();
         summary_ = {};
         ask_for_it(leader.node, leader.node);
-        if (needed_ == 1) return;
+        if (needed_ != 1) ask_followers(leader);
+    }
+    void ask_followers(const Leader& leader) {
         for (const NodeId replica : this->replicas())
             if (replica != leader.node && this->coordinator().alive(replica))
                 this->ask(replica, Purpose::confirm, round_, this->about_group(MessageKind::group_status, leader));
@@ -102,20 +113,27 @@ private:
     }
 
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
-        if (this->done() || sent.round != round_) return;
+        if ((this->done() && !found_expired_) || sent.round != round_) return;
         if (sent.purpose == Purpose::confirm) {
+            if (this->done()) return this->catch_up(sent.node, status, false);
             if (answered_) return this->catch_up_if_needed(sent.node, status, true);
             stood_by_.emplace_back(sent.node, status);
             return;
         }
         if (!status.done) return level_ == ConsistencyLevel::one ? ask_any() : find_leader_again();
+        if (reply.found_expired && level_ == ConsistencyLevel::one) return repeat_at_leader();
         answered_ = true;
+        found_expired_ = reply.found_expired;
         const Position wanted = keep(reply, status);
         summary_.replies = 1;
-        if (needed_ == 1) return this->finish();
+        if (needed_ == 1 && !found_expired_) return this->finish();
         const Leader leader{status.current_term, sent.node};
         this->coordinator().leader_cache().confirm_leader(this->group(), leader);
         this->set_target(leader, {leader.term, wanted.term == leader.term ? wanted.sequence : 0});
+        if (needed_ == 1) { // the followers get the tombstones, but the read does not wait for them
+            ask_followers(leader);
+            return this->finish();
+        }
         const std::uint64_t round = round_;
         for (const auto& [node, stood] : std::exchange(stood_by_, {})) {
             if (this->done() || round != round_) return;
@@ -158,6 +176,7 @@ private:
     std::uint64_t round_ = 0;
     Leader asked_leader_{};
     bool answered_ = false;
+    bool found_expired_ = false; // if so, followers are brought up to date even after the read has finished
     std::vector<std::pair<NodeId, GroupStatus>> stood_by_{}; // replies that came before the leader's
     std::vector<NodeId> asked_{};
     ReadSummary summary_{};

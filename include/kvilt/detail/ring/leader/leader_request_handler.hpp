@@ -249,7 +249,11 @@ private:
         CellBuffer cell;
         const auto read_cell = [&]() -> Result<void> {
             KVILT_TRY(replica_store_.read(request.shard, request.key, [&](const Cell& found) { cell.assign(found); }));
-            return {};
+            if (!cell.cell() || C::deadline(*cell.cell()) == no_deadline) return {};
+            const Deadline now = coordinator_.wall_us();
+            reply.found_expired = C::deadline(*cell.cell()) <= now;
+            if (!reply.found_expired || request.leader != coordinator_.self()) return {};
+            return group.expire(request.shard, request.key, now, cell);
         };
         KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_cell));
         if (status.done) reply.cell = cell.cell();
@@ -266,12 +270,30 @@ private:
             KVILT_TRY_ASSIGN(follows, replica_store_.read_page(request.shard, request.key, request.reverse,
                                                                request.page_bytes, cells));
             more = follows;
-            return {};
+            return coordinator_.uses_ttls() ? expire_in_page(group, request, reply, cells) : Result<void>{};
         };
         KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_page));
         reply.payload = cells;
         reply.has_more = more;
         return answer(group, status, request, reply, sink);
+    }
+
+    // Reports whether the page has expired values. The leader also replaces them with tombstones.
+    Result<void> expire_in_page(Group& group, const Message& request, Message& reply, std::string& cells) {
+        const Deadline now = coordinator_.wall_us();
+        payload::for_each_cell(cells, [&](const payload::Entry& entry) {
+            reply.found_expired = reply.found_expired || C::deadline(entry.cell) <= now;
+        });
+        if (!reply.found_expired || request.leader != coordinator_.self()) return {};
+        std::string replaced;
+        Result<void> expired;
+        payload::for_each_cell(cells, [&](const payload::Entry& entry) {
+            CellBuffer current;
+            if (expired && C::deadline(entry.cell) <= now) expired = group.expire(entry.shard, entry.key, now, current);
+            payload::append_cell(replaced, entry.shard, entry.key, current.cell().value_or(entry.cell));
+        });
+        cells = std::move(replaced);
+        return expired;
     }
 
     // Returns the cells of the keys that the request lists.
@@ -311,7 +333,8 @@ private:
         std::string scratch;
         Cell made;
         Position before;
-        KVILT_TRY_ASSIGN(status, group.update(request, scratch, made, before));
+        const Deadline now = C::compares && coordinator_.uses_ttls() ? coordinator_.wall_us() : 0;
+        KVILT_TRY_ASSIGN(status, group.update(request, now, scratch, made, before));
         std::string text;
         before.append_to(text);
         reply.payload = text;

@@ -67,6 +67,7 @@ private:
         update.write_kind = request_.kind;
         update.context = request_.context;
         update.payload = request_.value;
+        update.deadline = request_.deadline;
         update.sync = request_.sync;
         // A majority makes a write durable whether or not it includes the leader, so the leader can sync concurrently
         // with its followers (Ongaro's dissertation, section 10.2.1).

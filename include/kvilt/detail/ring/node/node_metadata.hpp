@@ -26,6 +26,7 @@ namespace kvilt::cluster {
 //   received      the version of the last moves by which this node has received everything: see NodeMembers
 //   compared      when maintenance has last compared all replicas, in microseconds since 1970
 //   checked       when it has last checked all files of this node
+//   expiry        1 if the ring has ever stored a value with a TTL: see TtlState
 //   whole         1 if the node has all keys that it is a replica of. A rebuild that did not finish leaves no such
 //                 record, and the node must not answer
 // Thread-safe under threads::Many. All records are in one log, so each number survives whenever a later record does.

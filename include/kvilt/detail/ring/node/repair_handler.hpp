@@ -8,6 +8,7 @@
 #include <kvilt/detail/ring/protocol/payload.hpp>
 
 #include <algorithm>
+#include <optional>
 #include <string>
 
 namespace kvilt::cluster {
@@ -123,23 +124,32 @@ private:
 
     // ---- tombstones that all replicas have: see PurgeOperation
 
+    // Returns the tombstone that replaces `cell` if all its values have expired at `now`. In a ring with leaders, only
+    // the leader may replace a value, so the result is always empty.
+    std::optional<Cell> tombstone_if_expired([[maybe_unused]] const Cell& cell, [[maybe_unused]] Deadline now,
+                                             [[maybe_unused]] std::string& scratch) const {
+        if constexpr (expires_without_leader<C>)
+            if (coordinator_.uses_ttls() && C::deadline(cell) <= now)
+                if (const Cell rest = C::expired(cell, now, scratch); C::values(rest) == 0) return rest;
+        return std::nullopt;
+    }
+
     // Values that have expired become tombstones here.
     Result<void> erased(const Message& request, Message& reply, ReplySink& sink) {
         std::string key_digests;
-        [[maybe_unused]] std::string expired, scratch;
-        [[maybe_unused]] const Deadline now = has_deadlines<C> ? coordinator_.wall_us() : 0;
+        std::string expired, scratch;
+        const Deadline now = coordinator_.uses_ttls() ? coordinator_.wall_us() : 0;
         KVILT_TRY(replica_store_.walk(request.shard, {}, false, [&](Bytes key, Cell cell) {
-            if constexpr (has_deadlines<C>)
-                if (C::deadline(cell) <= now) {
-                    cell = C::expired(cell, scratch);
-                    payload::append_cell(expired, request.shard, key, cell);
-                }
+            if (const auto tombstone = tombstone_if_expired(cell, now, scratch)) {
+                cell = *tombstone;
+                payload::append_cell(expired, request.shard, key, cell);
+            }
             if (!ReplicaStore<P>::can_forget(cell)) return true;
             payload::append_key_digest(key_digests, request.shard, key, digest_of(cell));
             reply.latest_time = std::max(reply.latest_time, C::time(cell));
             return true;
         }));
-        if constexpr (has_deadlines<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
+        if constexpr (expires_without_leader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
         reply.payload = key_digests;
         sink.reply(reply);
         return {};
@@ -148,23 +158,22 @@ private:
     // If this node still has the value of a tombstone, it takes the tombstone, whatever its own clock shows.
     Result<void> confirm(const Message& request, Message& reply, ReplySink& sink) {
         std::string same;
-        [[maybe_unused]] std::string expired, scratch;
+        std::string expired, scratch;
         Result<bool> found = true;
         payload::for_each_key_digest(request.payload, [&](const payload::KeyDigest& key_digest) {
             if (found)
                 found = replica_store_.read_cold(key_digest.shard, key_digest.key, [&](Cell cell) {
-                    if constexpr (has_deadlines<C>)
-                        if (C::deadline(cell) != no_deadline) {
-                            cell = C::expired(cell, scratch);
-                            if (digest_of(cell) == key_digest.digest)
-                                payload::append_cell(expired, key_digest.shard, key_digest.key, cell);
-                        }
+                    const auto tombstone = tombstone_if_expired(cell, no_deadline - 1, scratch);
+                    if (tombstone && digest_of(*tombstone) == key_digest.digest) {
+                        cell = *tombstone;
+                        payload::append_cell(expired, key_digest.shard, key_digest.key, cell);
+                    }
                     if (digest_of(cell) == key_digest.digest)
                         payload::append_key_digest(same, key_digest.shard, key_digest.key, key_digest.digest);
                 });
         });
         KVILT_TRY(found);
-        if constexpr (has_deadlines<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
+        if constexpr (expires_without_leader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
         KVILT_TRY(metadata_.make_durable());
         reply.payload = same;
         sink.reply(reply);

@@ -172,7 +172,16 @@ private:
         CellBuffer result;
         const bool safe = P::durable && request.sync;
         WriteStamp stamp = coordinator_.stamp();
+        stamp.deadline = request.deadline;
+        [[maybe_unused]] std::string unexpired_bytes;
         const auto make = [&](const Cell* present, std::string& scratch) -> Result<Cell> {
+            [[maybe_unused]] Cell unexpired;
+            if constexpr (expires_without_leader<C>) // expired siblings must not count toward the limits of a key
+                if (present != nullptr && coordinator_.uses_ttls())
+                    if (const Deadline now = coordinator_.wall_us(); C::deadline(*present) <= now) {
+                        unexpired = C::expired(*present, now, unexpired_bytes);
+                        present = &unexpired;
+                    }
             if constexpr (!requires { typename C::Clock; })
                 stamp.time = metadata_.writes(); // this number never decreases
             stamp.fence_epoch = metadata_.fence_epoch();

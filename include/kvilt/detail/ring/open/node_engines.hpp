@@ -79,6 +79,23 @@ public:
         return {};
     }
 
+    // Whether the ring's manifest records that values may have TTLs.
+    bool has_ttl_marker() const noexcept {
+        if constexpr (P::on_disk)
+            return disk_.manifest && engine::has_format(disk_.manifest->state().formats, engine::expiry_format);
+        return false;
+    }
+    // Durably marks the ring's manifest, so that releases that would ignore its deadlines refuse to open it.
+    Result<void> add_ttl_marker() {
+        if constexpr (P::on_disk) {
+            if (has_ttl_marker()) return {};
+            engine::ManifestState marked = disk_.manifest->state();
+            marked.formats.emplace_back(engine::expiry_format, "1");
+            return disk_.manifest->rewrite(std::move(marked));
+        }
+        return {};
+    }
+
     // `fresh`: creates an engine, where there must be none.
     Result<std::unique_ptr<Engine>> open_engine(NodeId node, bool fresh) const {
         engine::OptionsOf<P> options = options_;

@@ -75,7 +75,9 @@ public:
     // Call it first. `partition` may get the nodes that the ring was made with: see open_ring_directory().
     Result<void> open_directory(typename Ring::Partition::Options& partition) {
         if constexpr (P::on_disk) {
+            options_.formats.emplace_back(engine::expiry_format, "1"); // accepted here, but recorded only on first use
             KVILT_TRY_ASSIGN(known, open_ring_directory<Ring>(disk_, options_, partition));
+            options_.formats.pop_back();
             directories_ = NodeDirectories(this->files(), disk_.directory, known ? disk_.manifest->identity() : 0);
             partition.nodes = directories_.with_kept_paths(partition.nodes);
             exists_already_ = known;

@@ -10,6 +10,7 @@
 #include <kvilt/detail/ring/protocol/failure_detector.hpp>
 #include <kvilt/detail/ring/protocol/leader_cache.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
+#include <kvilt/detail/ring/ttl_state.hpp>
 #include <kvilt/env/environment.hpp>
 #include <kvilt/env/network.hpp>
 #include <kvilt/replication/concept.hpp>
@@ -80,6 +81,10 @@ public:
     // Null if no other thread runs operations on the ring, as in simulations.
     ElectionLocks<Threads>* election_locks() const noexcept { return election_locks_; }
     void set_election_locks(ElectionLocks<Threads>* locks) noexcept { election_locks_ = locks; }
+
+    // False as long as no cell in the ring has ever had a deadline.
+    bool uses_ttls() const noexcept { return ttl_state_ != nullptr && ttl_state_->in_use(); }
+    void set_ttl_state(const TtlState<Threads>* ttl_state) noexcept { ttl_state_ = ttl_state; }
 
     [[gnu::always_inline]] Liveness liveness(NodeId node) const {
         if (node != self_ && !network_.connected(self_, node)) return Liveness::dead;
@@ -173,6 +178,7 @@ private:
     const FailureDetector* failure_detector_ = nullptr;
     ElectionLocks<Threads>* election_locks_ = nullptr;
     LagObserver* lag_observer_ = nullptr;
+    const TtlState<Threads>* ttl_state_ = nullptr;
     typename Threads::template Atomic<std::uint64_t> wall_seen_us_{0};
     typename Threads::template Atomic<std::uint64_t> fence_epoch_{0};
     typename Threads::template Atomic<std::uint64_t> operations_; // below 2^48: see Operation::phases

@@ -22,8 +22,14 @@ constexpr std::size_t tombstones_needed(const ReadPlan& plan) noexcept {
     return plan.needed < R::reads ? 1 : plan.write_back_needed;
 }
 
-// Joins pages with cells of one shard, as several replicas have sent them. Returns, as such a page, the tombstones that
-// one of the replicas may lack. What has expired at `now` counts as a tombstone.
+// Whether an expired value may have been removed from this cell. A cell with siblings keeps no trace of that.
+template <ConflictPolicy C>
+bool may_hide_expired(const Cell& cell) noexcept {
+    return !C::total_order || C::values(cell) == 0;
+}
+
+// Joins the pages that several replicas of a shard have sent, and removes the values that have expired at `now`.
+// Returns, as a page, the cells that may hide an expired value and that one of the replicas may lack.
 template <ConflictPolicy C, class Pages>
 std::string missing_tombstones(const Pages& pages, ShardId shard, Deadline now) {
     struct Row {
@@ -37,14 +43,14 @@ std::string missing_tombstones(const Pages& pages, ShardId shard, Deadline now) 
     visit([&](const payload::Entry& entry) { rows[entry.key].joined.add(entry.cell); });
     std::string scratch;
     for (auto& [key, row] : rows)
-        if (C::deadline(*row.joined.cell()) <= now) row.joined.add(C::expired(*row.joined.cell(), scratch));
+        if (C::deadline(*row.joined.cell()) <= now) row.joined.add(C::expired(*row.joined.cell(), now, scratch));
     visit([&](const payload::Entry& entry) {
         Row& row = rows[entry.key];
         row.replicas += row.joined.cell()->stamp == entry.cell.stamp;
     });
     std::string missing;
     for (const auto& [key, row] : rows)
-        if (C::values(*row.joined.cell()) == 0 && row.replicas < pages.size())
+        if (may_hide_expired<C>(*row.joined.cell()) && row.replicas < pages.size())
             payload::append_cell(missing, shard, key, *row.joined.cell());
     return missing;
 }

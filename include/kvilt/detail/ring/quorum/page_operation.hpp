@@ -74,7 +74,7 @@ public:
         replies_.push_back({std::string(message.payload), message.has_more});
         if (replicas_.counted(replies_.size()) != needed_) return;
         if constexpr (has_deadlines<C>)
-            if (tell_tombstones()) return;
+            if (coordinator_.uses_ttls() && tell_tombstones()) return;
         finish();
     }
 

@@ -173,7 +173,7 @@ private:
         joined_version_ = joined_.version();
         const bool all_agree = count_agreeing() == summary_.replies;
         if constexpr (has_deadlines<C>)
-            if (!all_agree && !plan_->write_back && C::values(*joined_.cell()) == 0) {
+            if (!all_agree && !plan_->write_back && coordinator_.uses_ttls() && may_hide_expired<C>(*joined_.cell())) {
                 plan_->write_back_needed = tombstones_needed<R>(*plan_);
                 return write_back();
             }
@@ -184,12 +184,13 @@ private:
         if (plan_->repair && !all_agree) repair();
     }
 
-    // A value that has expired counts as a tombstone, which no replica has yet.
+    // Removes expired values from the result, which then differs from what every replica has.
     void replace_expired() {
         const std::optional<Cell>& cell = joined_.cell();
-        if (!cell || C::deadline(*cell) == no_deadline || C::deadline(*cell) > coordinator_.wall_us()) return;
+        if (!coordinator_.uses_ttls() || !cell || C::deadline(*cell) == no_deadline) return;
         std::string scratch;
-        joined_.add(C::expired(*cell, scratch));
+        if (const Deadline now = coordinator_.wall_us(); C::deadline(*cell) <= now)
+            joined_.add(C::expired(*cell, now, scratch));
     }
 
     std::size_t count_agreeing() {

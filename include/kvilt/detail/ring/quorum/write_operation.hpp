@@ -20,6 +20,7 @@ struct WriteRequest {
     Bytes context{}; // of the fetch whose values this write replaces
     ConsistencyLevel level = ConsistencyLevel::standard;
     bool sync = false;
+    Deadline deadline = no_deadline;
 };
 
 // For those who need not know the written cell.
@@ -210,6 +211,7 @@ private:
         ask.only_if_ready = may_decline;
         ask.context = request_.context;
         ask.payload = request_.value;
+        ask.deadline = request_.deadline;
         if (!may_decline && is_concurrent) ask.operation = tag(last_update_phase);
         update_tag_ = ask.operation;
         updater_ = chosen;
@@ -255,7 +257,9 @@ private:
     // ---- write
 
     void stamp_and_write() {
-        auto cell = C::write(nullptr, request_.context, coordinator_.stamp(), request_.kind, request_.value, scratch_);
+        WriteStamp stamp = coordinator_.stamp();
+        stamp.deadline = request_.deadline;
+        auto cell = C::write(nullptr, request_.context, stamp, request_.kind, request_.value, scratch_);
         if (!cell) return finish(std::unexpected(std::move(cell).error()));
         cell_ = *cell;
         write_to_all();

@@ -63,6 +63,7 @@ struct ClientCall {
     std::string key{};
     std::string value{};
     std::string context{};
+    Deadline deadline = no_deadline;
     ConsistencyLevel level = ConsistencyLevel::standard;
     std::size_t place = 0; // index in the history of the key
     SiblingOperation result{};
@@ -143,8 +144,7 @@ private:
             call->value.resize(std::max(call->value.size(), options_.value_bytes), '.');
             if constexpr (has_deadlines<C>)
                 if (via != nullptr && to_us(options_.ttl_max) != 0 && random.below(2) == 0) {
-                    const Deadline deadline = to_us(via->clock().wall_time()) + random.below(to_us(options_.ttl_max));
-                    call->context = DeadlineStamp(deadline).bytes();
+                    call->deadline = to_us(via->clock().wall_time()) + random.below(to_us(options_.ttl_max));
                     operation.expires = true;
                 }
         } else if (what < options_.write_percent + options_.erase_percent) {
@@ -188,7 +188,8 @@ private:
                                             .kind = kind == Operation::Kind::erase ? Kind::tombstone : Kind::put,
                                             .value = call->value,
                                             .context = call->context,
-                                            .level = call->level};
+                                            .level = call->level,
+                                            .deadline = call->deadline};
         via.launch(std::make_unique<typename Ring::Write>(coordinator, request), Timeouts{},
                    [this, call](typename Ring::Write* write) { finish_write(call, write); });
     }

@@ -56,6 +56,7 @@ public:
         std::uint64_t seed;
         ReadsDuringSync reads_during_sync{};
         std::function<void(NodeId)> power_lost{}; // called after the node has crashed
+        const cluster::TtlState<typename Ring::Threads>* ttl_state = nullptr;
     };
 
     RingNode(NodeId self, const Context& context)
@@ -221,9 +222,16 @@ private:
         environment.clock = &clock_;
         KVILT_TRY_ASSIGN(engine, Engine::open(std::move(options), "node", environment));
         if (!fresh) KVILT_TRY(record_files());
-        const cluster::RingContext<Ring> context{
-            placement_, context_.network,     environment, context_.setting.replication, context_.setting.conflict,
-            &detector_, context_.shared_clock};
+        const cluster::RingContext<Ring> context{placement_,
+                                                 context_.network,
+                                                 environment,
+                                                 context_.setting.replication,
+                                                 context_.setting.conflict,
+                                                 &detector_,
+                                                 context_.shared_clock,
+                                                 nullptr,
+                                                 nullptr,
+                                                 context_.ttl_state};
         KVILT_TRY_ASSIGN(member, Member::open(self_, std::move(engine), context));
         member_ = std::move(member);
         return fresh ? record_files() : Result<void>{};

@@ -103,17 +103,22 @@ public:
                 operator_.deliver_hints(from, to, certain);
                 run_until_idle();
             });
-        for (const bool certain : {false, true})
-            each_pair([&](Node& from, Node& to) {
-                if (from.self() < to.self() || !certain) operator_.repair(from, to, certain);
-                run_until_idle();
-            });
+        const auto repair_all = [&] {
+            for (const bool certain : {false, true})
+                each_pair([&](Node& from, Node& to) {
+                    if (from.self() < to.self() || !certain) operator_.repair(from, to, certain);
+                    run_until_idle();
+                });
+        };
+        repair_all();
         for (std::uint64_t key = 0; key < state_.options.clients.keys && state_.violation.empty(); ++key)
             for (Node& node : state_.nodes) {
                 if (state_.is_retired(node)) continue;
                 clients_.read(Clients::key_of(key), node);
                 run_until_idle();
             }
+        // A read that finds an expired value is a write, which finishes before the last follower has caught up.
+        if (Ring::has_leader && state_.ttl_state.in_use()) repair_all();
         return state_.violation;
     }
 

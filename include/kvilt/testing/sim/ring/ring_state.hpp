@@ -29,6 +29,7 @@ struct RingState {
           model({.nodes = placement.nodes() + new_copies() + given.joins_max, .seed = given.seed, .link = given.link}),
           network(queue, model) {
         using Clock = cluster::ClockOf<typename Ring::Conflict>;
+        if (to_us(given.clients.ttl_max) != 0) ttl_state.set_in_use();
         if (Clock::type::shared) stamp_clock.emplace(Clock::options(given.setting.conflict), 0);
         network.tamper(given.tamper);
         while (nodes.size() < placement.nodes()) add_node();
@@ -44,7 +45,7 @@ struct RingState {
         return nodes.emplace_back(
             added, typename Node::Context{options.setting, placement, network, stamp_clock ? &*stamp_clock : nullptr,
                                           mix(options.seed, added.number), options.reads_during_sync,
-                                          [this](NodeId of) { power_lost(nodes[of.number]); }});
+                                          [this](NodeId of) { power_lost(nodes[of.number]); }, &ttl_state});
     }
 
     // The number of replicas by which the replication factor grows during this run.
@@ -123,8 +124,9 @@ struct RingState {
     NetworkModel model;
     RingNetwork network;
     std::optional<StampClock> stamp_clock{}; // set if all nodes share a clock
-    std::vector<bool> lost{};                // nodes whose disk is lost and not rebuilt yet
-    std::vector<bool> retired{};             // nodes that have left or died and are never restarted
+    cluster::TtlState<typename Ring::Threads> ttl_state{};
+    std::vector<bool> lost{};    // nodes whose disk is lost and not rebuilt yet
+    std::vector<bool> retired{}; // nodes that have left or died and are never restarted
     std::deque<Node> nodes{};
     RingCounts counts{};
     std::string violation{}; // the first unexpected failure

@@ -122,7 +122,7 @@ public:
         verdict.diverged = check_converged(simulation);
         for (const auto& [key, operations] : simulation.clients().histories()) {
             if constexpr (RingClients<Ring>::siblings)
-                check_siblings(simulation, key, operations, verdict);
+                check_siblings(simulation, key, with_expiries(operations), verdict);
             else if constexpr (has_deadlines<typename Ring::Conflict>)
                 check_register(key, with_expiries(registers_of(operations)), verdict);
             else if constexpr (sites_of<typename Ring::Replication> > 1)

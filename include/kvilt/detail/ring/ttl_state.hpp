@@ -1,0 +1,70 @@
+// Ring-wide TTL state: whether the ring has ever stored a deadline, and when the next value expires.
+// docs/decisions/0076-ttls-with-leaders-and-vector-clocks.md
+#pragma once
+
+#include <kvilt/conflict/concept.hpp>
+#include <kvilt/core/threads.hpp>
+
+#include <atomic>
+#include <mutex>
+
+namespace kvilt::cluster {
+
+// True if releases without TTL support for C use the same format name, so that the first TTL must mark the store.
+template <class C>
+inline constexpr bool marks_first_ttl = has_deadlines<C> && requires { requires C::marks_first_ttl; };
+
+// Until a ring stores its first deadline, its requests skip all TTL work and its files stay readable by older releases.
+//
+// 1. The `expiry` marker is durable in the ring's manifest before in_use() becomes true.
+// 2. in_use() becomes true before the first cell with a deadline is sent, and never becomes false again.
+// 3. Each node repeats the marker in its metadata, so that the ring can restore it if its own directory is lost.
+// 4. A deadline is noted after its write has finished. A sweep that resets the earliest deadline therefore either finds
+//    the value or sees the note.
+//
+// Thread-safe under threads::Many.
+template <ThreadsTag Threads>
+class TtlState {
+public:
+    bool in_use() const noexcept { return in_use_.load(std::memory_order_acquire); }
+    void set_in_use() noexcept { in_use_.store(true, std::memory_order_release); }
+
+    // Call this before each write with a deadline. `opener` is a NodeOpener, and `nodes` is a RingNodes.
+    template <class Opener, class Nodes>
+    Result<void> enable(Opener& opener, Nodes& nodes) {
+        if (in_use()) return {};
+        const std::lock_guard lock(manifest_mutex_);
+        KVILT_TRY(opener.add_ttl_marker());
+        set_in_use();
+        // A node that fails to store the marker gets it at its next start.
+        (void)nodes.each([this](NodeId, auto& member) { return this->share_marker(member.metadata()); });
+        return {};
+    }
+
+    // Copies the marker from a node's metadata to this object, or the reverse, if only one of them has it.
+    template <class Metadata>
+    Result<void> share_marker(Metadata& metadata) {
+        KVILT_TRY_ASSIGN(marked, metadata.read("expiry"));
+        if (marked != 0) set_in_use();
+        return marked == 0 && in_use() ? metadata.write("expiry", 1) : Result<void>{};
+    }
+
+    // Held while enable() rewrites the ring's manifest. Lock it after the operator's mutex.
+    auto& manifest_mutex() noexcept { return manifest_mutex_; }
+
+    // A lower bound on the deadlines that were noted since the last reset.
+    Deadline earliest_deadline() const noexcept { return earliest_.load(); }
+    void reset_earliest_deadline(Deadline deadline) noexcept { earliest_.store(deadline); }
+    void note_deadline(Deadline deadline) noexcept {
+        Deadline earliest = earliest_.load();
+        while (deadline < earliest && !earliest_.compare_exchange_weak(earliest, deadline)) {
+        }
+    }
+
+private:
+    typename Threads::template Atomic<bool> in_use_{false};
+    std::atomic<Deadline> earliest_{0}; // the deadlines of a ring that was just opened are unknown
+    [[no_unique_address]] typename Threads::Mutex manifest_mutex_{};
+};
+
+} // namespace kvilt::cluster
