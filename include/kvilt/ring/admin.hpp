@@ -308,7 +308,7 @@ public:
     /// Maintenance restarts crashed nodes, delivers hints, runs anti-entropy, purges tombstones, scrubs files and
     /// resumes interrupted membership changes. The call returns when it has used the budget in `options` or no work is
     /// due. Call it periodically, or use maintain_every(). Failed tasks do not produce an error; check health() for
-    /// problems that remain.
+    /// problems that remain. It also reclaims the space of values whose TTL has run out.
     ///
     /// @throws Exception With `Errc::closed` if the store has been closed.
     MaintainReport maintain(const MaintainOptions& options = {}) { return cluster_->scheduler().run(options); }

@@ -1,6 +1,8 @@
 // Tests TTLs on a ring.
+#include <kvilt/copy.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>
+#include <kvilt/ring/session.hpp>
 #include <kvilt/table.hpp>
 
 #include "ring.hpp"
@@ -11,33 +13,55 @@ using Ring = ring::Expiring;
 
 namespace {
 
-struct Session {
+struct Login {
     std::string token{};
     int requests = 0;
 };
-using Sessions = Table<Session, PrimaryKey<&Session::token>>;
+using Sessions = Table<Login, PrimaryKey<&Login::token>>;
 
 void turn_back(MemoryWorld& world) { world.clock().set_wall_time(world.clock().wall_time() - 1h); }
 
-std::string keys_of(const Ring& store) {
+template <class S>
+std::string keys_of(const S& store) {
     std::string keys;
     for (const auto& [key, value] : store.scan(Range{})) keys.append(key).append(" ");
     return keys;
 }
 
 // What the nodes of the ring answer, each one as the only coordinator and asking one replica.
-bool any_node_has(Ring& store, const std::string& key) {
+template <class S>
+bool any_node_has(S& store, const std::string& key) {
     bool any = false;
     for (const NodeStatus& status : store.cluster().nodes())
         any = any || store.via(status.node).get(key, {.level = ConsistencyLevel::one}).value().has_value();
     return any;
 }
 
+template <class S>
+S open_ring(MemoryWorld& world, std::size_t nodes = 5) {
+    return S::open("ring", ring::small<S>(nodes), world.environment()).value();
+}
+
+// Runs maintenance until nothing is due, and returns the numbers of expired and purged keys.
+using Reclaimed = std::pair<std::uint64_t, std::uint64_t>;
+template <class S>
+Reclaimed reclaim(S& store) {
+    const MaintainReport report = store.cluster().maintain({.bytes_max = 1_GiB});
+    REQUIRE_FALSE(report.more);
+    return {report.expired_keys, report.purged_keys};
+}
+
+bool has_ttl_marker(MemoryWorld& world) {
+    const auto manifest = engine::Manifest::read(world.environment(), "ring").value();
+    return engine::has_format(manifest.state().formats, engine::expiry_format);
+}
+
 } // namespace
 
-TEST_CASE("every operation on a ring treats a value as absent from its deadline on") {
+TEST_CASE_TEMPLATE("every operation on a ring treats a value as absent from its deadline on", S, Ring, ring::Leaders,
+                   ring::Sloppy) {
     MemoryWorld world;
-    auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
+    auto store = open_ring<S>(world);
     auto sessions = Sessions::open(store, "sessions").value();
     const auto at = world.clock().wall_time() + 1h;
     store.put("cart", "tea", {.expires_in = 1h}).value();
@@ -72,9 +96,10 @@ TEST_CASE("every operation on a ring treats a value as absent from its deadline 
     CHECK(store.get("cart").value() == "milk");
 }
 
-TEST_CASE("a value that a ring read or scan saw expire stays absent when the clock is set back") {
+TEST_CASE_TEMPLATE("a value that a ring read or scan saw expire stays absent when the clock is set back", S, Ring,
+                   ring::Leaders, ring::Siblings, ring::Sloppy) {
     MemoryWorld world;
-    auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
+    auto store = open_ring<S>(world);
     for (const char* key : {"read", "scanned", "unseen"}) store.put(key, "value", {.expires_in = 30min}).value();
     world.clock().advance(1h);
     SUBCASE("by a read") {
@@ -93,8 +118,18 @@ TEST_CASE("a value that a ring read or scan saw expire stays absent when the clo
         CHECK(keys_of(store) == "");
         store.close().value();
         turn_back(world);
-        store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
+        store = open_ring<S>(world);
         CHECK(keys_of(store) == "");
+    }
+    SUBCASE("after a rebuild and a failover") {
+        const auto replicas = store.cluster().owners("read");
+        CHECK_FALSE(store.get("read").value());
+        turn_back(world);
+        store.cluster().stop(replicas[1]).value();
+        store.cluster().rebuild(replicas[1]).value();
+        store.cluster().crash(replicas[0]).value();
+        CHECK_FALSE(store.get("read").value());
+        CHECK(store.ttl("unseen").value() == 30min);
     }
 }
 
@@ -144,9 +179,9 @@ TEST_CASE("a read that finds an expired value needs as many replicas as an erase
     CHECK_FALSE(store.get("b", level::one).value());
 }
 
-TEST_CASE("the entries of a map on a ring have TTLs") {
+TEST_CASE_TEMPLATE("the entries of a map on a ring have TTLs", S, Ring, ring::Leaders, ring::Siblings) {
     MemoryWorld world;
-    auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
+    auto store = open_ring<S>(world);
     auto visits = Map<int, int>::open(store, "visits").value();
     visits.put(1, 10, {.expires_in = 1min}).value();
     visits.put(2, 20).value();
@@ -156,4 +191,196 @@ TEST_CASE("the entries of a map on a ring have TTLs") {
     CHECK(!visits.contains(1).value());
     CHECK(visits.query().fetch().value().rows.size() == 1);
     CHECK(visits.query().first().value() == std::pair(2, 20));
+}
+
+// ---- maintenance
+
+TEST_CASE_TEMPLATE("maintain() reclaims expired values without a read", S, Ring, ring::Leaders, ring::Sloppy) {
+    MemoryWorld world;
+    auto store = open_ring<S>(world);
+    for (int i = 0; i < 600; ++i) store.put(ring::key(i), std::string(1000, 'v'), {.expires_in = 30min}).value();
+    store.put("later", "value", {.expires_in = 3h}).value();
+    store.put("stays", "value").value();
+    store.compact().value();
+    const std::uint64_t full_bytes = store.stats().live_bytes;
+    CHECK(reclaim(store) == Reclaimed(0, 0));
+
+    world.clock().advance(30min - 1us);
+    CHECK_FALSE(store.cluster().maintain({.time_max = 0s}).more); // not a single task was due
+    world.clock().advance(1us);
+    CHECK(reclaim(store) == Reclaimed(600, 600));
+    store.compact().value();
+    CHECK(store.stats().live_bytes < full_bytes / 20);
+
+    store.put("sooner", "value", {.expires_in = 1min}).value();
+    world.clock().advance(1min);
+    CHECK(reclaim(store) == Reclaimed(1, 1));
+
+    store.close().value();
+    world.clock().advance(3h);
+    store = open_ring<S>(world);
+    CHECK(reclaim(store) == Reclaimed(1, 1));
+    CHECK(keys_of(store) == "stays ");
+}
+
+TEST_CASE_TEMPLATE("maintain() removes an expired value while a node is down and purges it later", S, ring::Leaders,
+                   ring::Siblings) {
+    MemoryWorld world;
+    auto store = open_ring<S>(world, 3);
+    store.put("key", "value", {.expires_in = 30min}).value();
+    CHECK(reclaim(store) == Reclaimed(0, 0));
+    const NodeId first = store.cluster().owners("key")[0];
+    store.cluster().stop(first).value();
+    world.clock().advance(1h);
+    CHECK(reclaim(store) == Reclaimed(1, 0));
+    turn_back(world);
+    store.cluster().start(first).value();
+    CHECK(reclaim(store) == Reclaimed(0, 1));
+    CHECK_FALSE(any_node_has(store, "key"));
+}
+
+TEST_CASE("maintain() finds an expired value that only a node that was down has") {
+    MemoryWorld world;
+    auto options = ring::small<ring::Siblings>(3);
+    options.replication.hint_bytes_max = 0;
+    auto store = ring::Siblings::open("ring", options, world.environment()).value();
+    for (const std::uint32_t node : {0U, 1U}) store.cluster().stop(NodeId{node}).value();
+    store.put("key", "value", {.expires_in = 30min, .level = ConsistencyLevel::one}).value();
+    for (const std::uint32_t node : {0U, 1U}) store.cluster().start(NodeId{node}).value();
+    store.cluster().stop(NodeId{2}).value();
+    CHECK(reclaim(store) == Reclaimed(0, 0));
+    store.cluster().start(NodeId{2}).value();
+    CHECK(reclaim(store) == Reclaimed(0, 0));
+    world.clock().advance(1h);
+    CHECK(reclaim(store) == Reclaimed(1, 1));
+}
+
+// ---- the format marker
+
+TEST_CASE_TEMPLATE("the first TTL marks the ring so that older releases refuse it", S, ring::Leaders, ring::Siblings) {
+    MemoryWorld world;
+    auto store = open_ring<S>(world);
+    store.put("stays", "value", {.expires_in = forever}).value();
+    if constexpr (S::template has<Capability::siblings>)
+        CHECK(store.put("key", "value", {.expires_in = 1h, .context = "invalid"}).error() == Errc::invalid_argument);
+    CHECK_FALSE(has_ttl_marker(world));
+    store.put("key", "value", {.expires_in = 1h}).value();
+    CHECK(has_ttl_marker(world));
+
+    store.close().value();
+    ring::lose_disk(world, "ring"); // the nodes' directories stay
+    store = open_ring<S>(world);
+    CHECK(has_ttl_marker(world));
+    world.clock().advance(1h);
+    CHECK(keys_of(store) == "stays ");
+}
+
+TEST_CASE("copy() carries TTLs from one ring to another") {
+    MemoryWorld world;
+    world.clock().set_wall_time(std::chrono::floor<std::chrono::microseconds>(std::chrono::system_clock::now()));
+    auto from = open_ring<ring::Leaders>(world);
+    auto to = ring::Siblings::open("copy", ring::small<ring::Siblings>(), world.environment()).value();
+    from.put("expires", "value", {.expires_in = 1h}).value();
+    from.put("stays", "value").value();
+    copy(from, to).value();
+    CHECK(keys_of(to) == "expires stays ");
+    world.clock().advance(48h);
+    CHECK(keys_of(to) == "stays ");
+}
+
+// ---- vector clocks
+
+TEST_CASE("each sibling expires at its own deadline") {
+    MemoryWorld world;
+    auto store = open_ring<ring::Siblings>(world);
+    store.put("key", "short", {.expires_in = 1h}).value();
+    store.put("key", "long", {.expires_in = 3h}).value();
+    const auto both = store.fetch("key").value();
+    CHECK(both.values.size() == 2);
+    CHECK(store.ttl("key").value() == 3h);
+    world.clock().advance(1h);
+
+    SUBCASE("and stays absent when the clock is set back") {
+        CHECK(keys_of(store) == "key ");
+        turn_back(world);
+        CHECK(store.get("key").value() == "long");
+    }
+    SUBCASE("and a put with an older context replaces the rest") {
+        store.put("key", "merged", {.expires_in = 5h, .context = both.context}).value();
+        CHECK(store.get("key").value() == "merged");
+        CHECK(store.ttl("key").value() == 5h);
+    }
+    SUBCASE("and maintain() reclaims one after the other") {
+        CHECK(reclaim(store) == Reclaimed(1, 0));
+        world.clock().advance(2h);
+        CHECK(reclaim(store) == Reclaimed(1, 1));
+    }
+}
+
+TEST_CASE("expired siblings do not count toward the limit of a key") {
+    MemoryWorld world;
+    auto store = open_ring<ring::Siblings>(world);
+    for (std::size_t i = 0; i < conflict::VectorClock<>::siblings_max; ++i)
+        store.put("key", "old", {.expires_in = 1h}).value();
+    CHECK(store.put("key", "new").error() == Errc::siblings);
+    world.clock().advance(1h);
+    store.put("key", "new").value();
+    CHECK(store.get("key").value() == "new");
+}
+
+TEST_CASE_TEMPLATE("a session accepts that a value it wrote has expired", S, ring::Leaders, ring::Siblings) {
+    MemoryWorld world;
+    auto store = open_ring<S>(world);
+    Session session(store);
+    for (const char* key : {"read", "purged"}) session.put(key, "value", {.expires_in = 1h}).value();
+    CHECK(session.ttl("read").value() == 1h);
+    world.clock().advance(1h);
+    CHECK_FALSE(session.get("read", level::one).value());
+    CHECK(reclaim(store).second == 2);
+    CHECK_FALSE(session.get("purged", level::one).value());
+}
+
+// ---- leaders
+
+TEST_CASE("with conflict::Version an expired value counts as absent") {
+    MemoryWorld world;
+    auto store = open_ring<ring::Versioned>(world);
+    store.put("lease", "ann", {.expires_in = 1min}).value();
+    CHECK(store.put("lease", "bob", {.expires_in = 1min}).error() == Errc::conflict);
+    store.put("lease", "ann", {.expires_in = 1h, .context = store.fetch("lease").value().context}).value();
+    const std::string renewed = store.fetch("lease").value().context;
+    world.clock().advance(1h);
+    CHECK(store.put("lease", "ann", {.expires_in = 1h, .context = renewed}).error() == Errc::conflict);
+    store.put("lease", "bob", {.expires_in = 1min}).value();
+    world.clock().advance(1min);
+    const auto absent = store.fetch("lease").value();
+    CHECK(absent.values.empty());
+    store.put("lease", "eve", {.context = absent.context}).value();
+    CHECK(store.ttl("lease").value() == forever);
+}
+
+TEST_CASE("a read at level::one lets the leader decide that a value has expired") {
+    MemoryWorld world;
+    auto store = open_ring<ring::Leaders>(world, 3);
+    for (const char* key : {"a", "b"}) store.put(key, "value", {.expires_in = 30min}).value();
+    world.clock().advance(1h);
+    const auto replicas = store.cluster().owners("a");
+    CHECK_FALSE(store.via(replicas[2]).get("a", level::one).value());
+    for (const NodeId node : {replicas[0], replicas[2]}) store.cluster().stop(node).value();
+    CHECK(store.get("b", level::one).error() == Errc::unavailable);
+    turn_back(world);
+    CHECK_FALSE(store.get("a", level::one).value());
+}
+
+TEST_CASE("with Ack::async the followers receive the tombstone of an expired value") {
+    MemoryWorld world;
+    auto options = ring::small<ring::Leaders>(3);
+    options.replication.ack = Ack::async;
+    auto store = ring::Leaders::open("ring", options, world.environment()).value();
+    store.put("key", "value", {.expires_in = 30min}).value();
+    world.clock().advance(1h);
+    CHECK_FALSE(store.get("key").value());
+    turn_back(world);
+    store.cluster().crash(store.cluster().owners("key")[0]).value();
+    CHECK_FALSE(store.get("key").value());
 }

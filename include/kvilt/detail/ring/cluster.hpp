@@ -242,7 +242,10 @@ public:
         KVILT_TRY(check_sizes(request.key.size(), request.value.size()));
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         if constexpr (marks_first_ttl<C>)
-            if (request.deadline != no_deadline) KVILT_TRY(ttl_state_.enable(opening_, nodes_));
+            if (request.deadline != no_deadline && !ttl_state_.in_use()) {
+                const Supervisor::Impatience impatience(nodes_.supervisor()); // every node syncs the marker
+                KVILT_TRY(ttl_state_.enable(opening_, nodes_));
+            }
         bool must_prune = false;
         const auto write_once = [&](Coordinator& coordinator) -> Result<WriteSummary> {
             const typename Gate::Pass pass(nodes_.gate());

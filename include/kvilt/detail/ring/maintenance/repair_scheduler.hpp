@@ -5,6 +5,7 @@
 #include <kvilt/detail/engine/read/scrubber.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/ring/maintenance/anti_entropy_round.hpp>
+#include <kvilt/detail/ring/maintenance/expiry_reclaimer.hpp>
 #include <kvilt/detail/ring/maintenance/member_changes.hpp>
 #include <kvilt/detail/ring/maintenance/rebuild.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
@@ -87,7 +88,7 @@ private:
 
     bool do_next() {
         if (restart_stalled_nodes() || catch_up_followers() || mend_nodes() || deliver_hints()) return true;
-        return (all_respond() && (move_shards() || compare() || purge())) || check_files();
+        return (all_respond() && (move_shards() || compare() || purge() || reclaim_expired())) || check_files();
     }
 
     bool all_respond() const { return cluster_.check_none_congested().has_value(); }
@@ -402,6 +403,10 @@ private:
         return true;
     }
 
+    bool reclaim_expired() {
+        return expiry_reclaimer_.step(report_, [this] { purge_from_ = 0; });
+    }
+
     // ---- files
 
     bool check_files() {
@@ -483,6 +488,7 @@ private:
     std::uint32_t checked_ = 0;        // the node whose files are checked
     std::uint64_t checked_run_ = 0;
     std::optional<engine::Scrubber<typename P::Storage>> check_{};
+    ExpiryReclaimer<Ring> expiry_reclaimer_{cluster_};
     std::uint64_t missed_writes_ = 0; // the sum over all nodes, when heal() last looked
     bool is_repairing_ = false;       // heal() has not finished with them
     // Declared last, because their threads use the other fields.
