@@ -2,15 +2,12 @@
 #pragma once
 
 #include <kvilt/detail/env/lifetime.hpp>
-#include <kvilt/detail/ring/maintenance/dirty_replicas.hpp>
 #include <kvilt/detail/ring/maintenance/health.hpp>
 #include <kvilt/detail/ring/maintenance/member_changes.hpp>
 #include <kvilt/detail/ring/maintenance/rebuild.hpp>
 #include <kvilt/detail/ring/maintenance/repair_scheduler.hpp>
-#include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/ring/node_status.hpp>
 
-#include <algorithm>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -89,7 +86,8 @@ public:
             if (!cluster_->known(node)) continue;
             std::optional<Liveness> heard;
             if (const auto* const supervisor = cluster_->nodes().supervisor()) heard = supervisor->view(observer, node);
-            peers.push_back({node, heard.value_or(both_live(observer, node) ? Liveness::alive : Liveness::dead)});
+            const bool is_reachable = cluster_->scheduler().repairer().can_communicate(observer, node);
+            peers.push_back({node, heard.value_or(is_reachable ? Liveness::alive : Liveness::dead)});
         }
         return peers;
     }
@@ -174,7 +172,7 @@ public:
         KVILT_TRY(check(node));
         cluster_->node_slot(node).change_record([](auto& record) { record.stopped = false; });
         cluster_->nodes().drain();
-        return start_unless_stopped(node);
+        return cluster_->scheduler().start_unless_stopped(node);
     }
 
     /// Rebuilds a lost or damaged node in its current directory, using the data on the other replicas.
@@ -269,8 +267,11 @@ public:
     /// identical, except for concurrent writes and the nodes listed in RepairReport::skipped. To spread this work over
     /// time, use maintain().
     ///
-    /// @retval Errc::unavailable No node is running, a node stopped responding, or a damaged node could not be rebuilt
-    ///   because another node is down.
+    /// In a ring that isolates slow disks, a disk that hangs during the pass is fenced after two seconds, and its node
+    /// restarts by itself once the disk recovers.
+    ///
+    /// @retval Errc::unavailable No node is running, a node has a slow or hung disk or stopped responding, or a damaged
+    ///   node could not be rebuilt because another node is down.
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::full A node ran out of space.
     /// @retval Errc::corruption A node's data is damaged.
@@ -278,29 +279,7 @@ public:
     /// @retval Errc::closed The store has been closed.
     OwningResult<RepairReport> repair() {
         KVILT_TRY(cluster_.check());
-        const std::lock_guard lock(cluster_->operator_mutex());
-        KVILT_TRY(cluster_->check_none_congested());
-        cluster_->nodes().drain();
-        RepairReport report;
-        cluster::DirtyReplicas dirty(*cluster_);
-        const std::uint32_t nodes = static_cast<std::uint32_t>(cluster_->placement().nodes());
-        bool any = false;
-        for (std::uint32_t node = 0; node < nodes; ++node) {
-            const bool runs = cluster_->node_slot(NodeId{node}).is_running();
-            any = any || runs;
-            if (!runs && cluster_->known(NodeId{node})) report.skipped.push_back(NodeId{node});
-        }
-        if (!any) return failure(Errc::unavailable, "repair", "no node is running: start or rebuild one first");
-        for (std::uint32_t from = 0; from < nodes; ++from)
-            for (std::uint32_t to = 0; to < nodes; ++to) (void)deliver_hints(NodeId{from}, NodeId{to}, &report);
-        if constexpr (Ring::has_leader)
-            KVILT_TRY(repair_followers(no_node, report));
-        else
-            for (std::uint32_t a = 0; a < nodes; ++a)
-                for (std::uint32_t b = a + 1; b < nodes; ++b) KVILT_TRY(exchange(NodeId{a}, NodeId{b}, report));
-        dirty.settle();
-        report.purged_keys = cluster_->purge(report.bytes).value_or(0); // on failure, the tombstones are kept
-        return report;
+        return cluster_->scheduler().repair();
     }
 
     /// Performs a bounded amount of routine maintenance, continuing where the previous call left off.
@@ -337,13 +316,7 @@ public:
     /// @retval Errc::closed The store has been closed.
     Result<std::uint64_t> scrub() {
         KVILT_TRY(cluster_.check());
-        const std::lock_guard lock(cluster_->operator_mutex());
-        std::uint64_t rebuilt = 0;
-        for (std::uint32_t node = 0; node < cluster_->placement().nodes(); ++node) {
-            KVILT_TRY_ASSIGN(mended, rebuild_if_damaged(NodeId{node}));
-            rebuilt += mended;
-        }
-        return rebuilt;
+        return cluster_->scheduler().scrub();
     }
 
     /// Compares the replicas without repairing them.
@@ -355,22 +328,7 @@ public:
     /// @retval Errc::closed The store has been closed.
     Result<std::uint64_t> differences() {
         KVILT_TRY(cluster_.check());
-        const std::lock_guard lock(cluster_->operator_mutex());
-        KVILT_TRY(cluster_->check_none_congested());
-        cluster_->nodes().drain();
-        std::uint64_t differing = 0;
-        for (std::uint32_t a = 0; a < cluster_->placement().nodes(); ++a)
-            for (std::uint32_t b = a + 1; b < cluster_->placement().nodes(); ++b) {
-                Result<void> compared;
-                if (!both_live(NodeId{a}, NodeId{b})) continue;
-                cluster_->node_slot(NodeId{a}).with([&](Member& member) {
-                    auto operation = member.repair_with(NodeId{b}, true);
-                    compared = operation.run();
-                    differing += operation.differing();
-                });
-                KVILT_TRY(compared);
-            }
-        return differing;
+        return cluster_->scheduler().count_differences();
     }
 
     // ---- Membership changes
@@ -518,29 +476,8 @@ public:
     }
 
 private:
-    friend class cluster::RepairScheduler<Ring>;
     using Impatience = cluster::Supervisor::Impatience;
     using Pass = typename Cluster::Gate::Pass; // holding a Pass blocks membership changes
-
-    // Checks the `stopped` flag so that maintenance never restarts a node that the operator has just stopped.
-    Result<void> start_unless_stopped(NodeId node) {
-        if (cluster_->node_slot(node).is_running() || cluster_->node_slot(node).record().stopped) return {};
-        const auto reserve = cluster_->opener().use_reserve();
-        auto member = Ring::P::on_disk ? cluster_->open_existing(node) : data_lost();
-        if (!member) {
-            cluster_->node_slot(node).set_down_reason(member.error());
-            return std::unexpected(std::move(member).error());
-        }
-        cluster_->node_slot(node).attach(std::move(*member));
-        KVILT_TRY(cluster_->share_generations());
-        for (std::uint32_t other = 0; other < cluster_->placement().nodes(); ++other)
-            KVILT_TRY(deliver_hints(NodeId{other}, node, nullptr));
-        if constexpr (Ring::has_leader) {
-            RepairReport report;
-            (void)repair_followers(node, report); // a group without a leader catches up after its next election
-        }
-        return {};
-    }
 
     auto changes() const {
         static_assert(cluster::members_can_change<Ring>,
@@ -558,15 +495,6 @@ private:
         if (cluster_->known(node)) return {};
         return failure(Errc::invalid_argument, "name node",
                        "there is no node " + std::to_string(node.number) + ": nodes() lists them");
-    }
-
-    static Result<std::unique_ptr<Member>> data_lost() {
-        return failure(Errc::not_found, "start node", "its data was only in memory: use rebuild()");
-    }
-
-    bool both_live(NodeId a, NodeId b) const {
-        return cluster_->node_slot(a).is_running() && cluster_->node_slot(b).is_running() &&
-               cluster_->network().reachable(a, b) && cluster_->network().reachable(b, a);
     }
 
     NodeStatus status(NodeId node) const {
@@ -596,79 +524,6 @@ private:
         return status;
     }
 
-    Result<void> deliver_hints(NodeId from, NodeId to, RepairReport* report) {
-        if (from == to || !both_live(from, to)) return {};
-        Result<void> delivered;
-        cluster_->node_slot(from).with([&](Member& member) {
-            delivered = cluster::deliver_hints(member, to, [report](const auto& operation) {
-                if (report == nullptr) return;
-                report->hints_delivered += operation.hints_delivered();
-                report->bytes += operation.bytes();
-            });
-        });
-        return delivered;
-    }
-
-    // Reconciles two nodes, retrying once. The retry covers two kinds of failure. If a node is damaged, it is rebuilt
-    // before the retry. If a node is still in an old fence epoch, the rejection of its first request tells it about the
-    // new epoch.
-    Result<void> exchange(NodeId a, NodeId b, RepairReport& report) {
-        for (int attempt = 0;; ++attempt) {
-            Result<void> result;
-            if (!both_live(a, b)) {
-                skip(a, b, report);
-                return {};
-            }
-            cluster_->node_slot(a).with([&](Member& member) {
-                auto operation = member.repair_with(b);
-                result = operation.run();
-                ++report.exchanges;
-                report.cells += operation.received() + operation.sent();
-                report.bytes += operation.bytes();
-            });
-            if (result || attempt == 1) return result;
-            if (result.error() == Errc::unavailable) continue;
-            if (result.error() != Errc::corruption) return result;
-            for (const NodeId node : {a, b}) {
-                KVILT_TRY_ASSIGN(mended, rebuild_if_damaged(node));
-                report.rebuilt += mended;
-            }
-        }
-    }
-
-    // Records both nodes as skipped if they are running but cannot reach each other.
-    void skip(NodeId a, NodeId b, RepairReport& report) const {
-        if (!cluster_->node_slot(a).is_running() || !cluster_->node_slot(b).is_running()) return; // reported already
-        for (const NodeId node : {a, b})
-            if (std::find(report.skipped.begin(), report.skipped.end(), node) == report.skipped.end())
-                report.skipped.push_back(node);
-    }
-
-    // In a ring with leaders, brings followers up to date in the replica groups of `node`, or in all groups if `node`
-    // is no_node.
-    Result<void> repair_followers(NodeId node, RepairReport& report) {
-        typename Ring::RepairFollowers operation(cluster_->front_coordinator(), node);
-        auto result = operation.run();
-        report.exchanges += operation.repaired_followers();
-        report.cells += operation.cells_sent();
-        report.bytes += operation.bytes();
-        return result;
-    }
-
-    Result<bool> rebuild_if_damaged(NodeId node) {
-        Result<std::uint64_t> verified = 0;
-        cluster_->node_slot(node).with([&](Member& member) {
-            if constexpr (Ring::P::on_disk) verified = member.engine().verify();
-            if (verified)
-                cluster_->node_slot(node).change_record(
-                    [&](auto& record) { record.settled_corruptions = member.corruption_errors(); });
-        });
-        if (verified) return false;
-        if (!cluster::is_damage(verified.error())) return std::unexpected(std::move(verified).error());
-        KVILT_TRY(cluster::Rebuild<Ring>(*cluster_, cluster::AcceptedLoss::none).run(node));
-        return true;
-    }
-
     // Rebuilds lost nodes before damaged ones, because a damaged node may still hold data that a lost node needs.
     OwningResult<RebuildReport> rebuild(const std::vector<NodeId>& nodes, cluster::AcceptedLoss accepted) {
         KVILT_TRY(cluster_.check());
@@ -682,9 +537,7 @@ private:
             else
                 KVILT_TRY(rebuild.run(node));
         for (const NodeId node : damaged) KVILT_TRY(rebuild.run(node));
-        for (const NodeId node : nodes)
-            for (std::uint32_t other = 0; other < cluster_->placement().nodes(); ++other)
-                (void)deliver_hints(NodeId{other}, node, nullptr); // on failure, the next repair() delivers them
+        for (const NodeId node : nodes) cluster_->scheduler().deliver_hints_to(node);
         return rebuild.report();
     }
 

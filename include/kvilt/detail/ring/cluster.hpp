@@ -14,14 +14,12 @@
 #include <kvilt/detail/ring/open/node_opener.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
 #include <kvilt/detail/ring/placement/member_plan.hpp>
-#include <kvilt/detail/ring/repair/hint_delivery.hpp>
 #include <kvilt/detail/ring/ring_nodes.hpp>
 #include <kvilt/ring/reports.hpp>
 #include <kvilt/ring/request_options.hpp>
 
 #include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <memory>
 #include <mutex>
@@ -44,17 +42,6 @@ struct ChangedMembers {
     bool applied = false; // the change
     bool settled = false; // no shard has to move any more
 };
-
-// Returns the function by which a PurgeOperation closes the gate and opens it again.
-template <class Gate>
-std::function<void(bool)> hold_requests_at(Gate& gate, std::optional<typename Gate::Closed>& closed) {
-    return [&gate, &closed](bool hold) {
-        if (hold)
-            closed.emplace(gate);
-        else
-            closed.reset();
-    };
-}
 
 // A Backend: see docs/design/backend.md.
 //
@@ -112,7 +99,7 @@ public:
             nodes_.drain();
         }
         KVILT_CATCH(...) {}
-        upkeep_.end();
+        scheduler_->stop();
         for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
             const std::unique_ptr<Node> member = node_slot(NodeId{node}).detach();
             if (member == nullptr || node_slot(NodeId{node}).lacks_dropped_writes()) continue;
@@ -370,7 +357,7 @@ public:
     Result<void> close() {
         const auto impatience = before_stopping_all();
         nodes_.drain();
-        upkeep_.end();
+        scheduler_->stop();
         const auto reserve = opening_.use_reserve();
         (void)begin_generation(); // if it fails on a node, closing that node reports the error
         std::vector<std::unique_ptr<Node>> members;
@@ -408,12 +395,7 @@ public:
         return load;
     }
 
-    // Created on first use, so that programs without maintenance do not compile it.
-    RepairScheduler<Ring>& scheduler() {
-        const std::lock_guard lock(upkeep_.scheduler_mutex);
-        if (upkeep_.maintenance == nullptr) upkeep_.maintenance = std::make_shared<RepairScheduler<Ring>>(*this);
-        return *static_cast<RepairScheduler<Ring>*>(upkeep_.maintenance.get());
-    }
+    RepairScheduler<Ring>& scheduler() noexcept { return *scheduler_; }
 
     // ---- slow and hung disks
 
@@ -552,7 +534,8 @@ public:
         }
         KVILT_TRY(begin_generation()); // so that an older backup of a node is recognised: it has the purged keys
         std::optional<typename Gate::Closed> closed; // no request may run into the fence
-        typename Ring::Purge operation(*front_, begin, end, hold_requests_at(nodes_.gate(), closed), entered);
+        const auto hold_requests = [&](bool hold) { hold ? void(closed.emplace(nodes_.gate())) : closed.reset(); };
+        typename Ring::Purge operation(*front_, begin, end, hold_requests, entered);
         upkeep_.has_tombstones.store(false);
         const Result<void> purged = operation.run();
         closed.reset();
@@ -560,18 +543,6 @@ public:
         if (!purged) upkeep_.has_tombstones.store(true);
         KVILT_TRY(purged);
         return operation.purged_keys();
-    }
-
-    // Repairs every two nodes, so that each write is on all its replicas. All nodes must be running.
-    Result<void> exchange_all_pairs() {
-        Result<void> repaired;
-        const auto nodes = static_cast<std::uint32_t>(placement().nodes());
-        for (std::uint32_t a = 0; a < nodes && repaired; ++a)
-            for (std::uint32_t b = a + 1; b < nodes && repaired; ++b)
-                if (known(NodeId{a}) && known(NodeId{b}) &&
-                    !node_slot(NodeId{a}).with([&](auto& node) { repaired = node.repair_with(NodeId{b}).run(); }))
-                    repaired = failure(Errc::unavailable, "repair", "node " + std::to_string(a) + " is down");
-        return repaired;
     }
 
     // ---- membership changes
@@ -584,24 +555,20 @@ public:
         return placement().is_moving();
     }
 
-    // Replaces the table of members: see MemberTableOperation. Tries twice, because the store's coordinator may learn
-    // of a fence only by a refusal.
+    // Replaces the member table; see MemberTableOperation.
     Result<ChangedMembers> change_members(const MemberChange& change, std::size_t moves_max,
                                           const std::vector<NodeId>& lost = {}) {
         ChangedMembers changed;
         {
             const typename Gate::Closed closed(nodes_.gate());
-            for (int attempt = 0;; ++attempt) {
+            const Result<void> done = scheduler_->repairer().retry_after_fence([&]() -> Result<void> {
                 typename Ring::ChangeMembers operation(*front_, change, moves_max, lost);
-                const Result<void>& done = operation.run();
-                if (done) {
-                    changed = {operation.table(), operation.applied(), operation.settled()};
-                    break;
-                }
-                if (attempt == 0 && done.error() == Errc::unavailable) continue;
-                (void)catch_up_with_members(); // the other nodes go on without the one that has failed
-                return std::unexpected(done.error());
-            }
+                KVILT_TRY(operation.run());
+                changed = {operation.table(), operation.applied(), operation.settled()};
+                return {};
+            });
+            if (!done) (void)catch_up_with_members(); // so that the other nodes continue without the failed one
+            KVILT_TRY(done);
         }
         if (changed.table.version != 0) KVILT_TRY(opening_.save_members(changed.table));
         return changed;
@@ -661,7 +628,8 @@ public:
 private:
     Cluster(Options options, NodeOpener<Ring>&& opening)
         : options_(std::move(options)), environment_(opening.environment()),
-          nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)) {}
+          nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)),
+          scheduler_(std::make_unique<RepairScheduler<Ring>>(*this)) {}
 
     RingContext<Ring> context() {
         return {nodes_.placement(),    nodes_.network(), environment_,       options_.replication,
@@ -768,7 +736,7 @@ private:
 
     // Runs on opening if the previous program wrote to fewer replicas than reads now rely on.
     Result<void> repair_all_pairs() {
-        const Result<void> repaired = exchange_all_pairs();
+        const Result<void> repaired = scheduler_->repairer().reconcile_members();
         if (repaired) return {};
         return failure(Errc::unavailable, "open store",
                        "existing data is on fewer replicas than the new read quorum requires, and repairing it needs "
@@ -781,14 +749,9 @@ private:
     // fails here.
     void deliver_hints_after_opening() {
         bool must_prune = false;
-        for (std::uint32_t from = 0; from < placement().nodes(); ++from) {
-            node_slot(NodeId{from}).with([&](auto& member) {
-                must_prune = must_prune || member.hints().has_long_stamps();
-                for (std::uint32_t to = 0; member.hints().count() != 0 && to < placement().nodes(); ++to)
-                    if (from != to && node_slot(NodeId{to}).is_running())
-                        (void)deliver_hints(member, NodeId{to}, [](const auto&) {});
-            });
-        }
+        for (std::uint32_t node = 0; node < placement().nodes(); ++node)
+            node_slot(NodeId{node}).with([&](Node& member) { must_prune |= member.hints().has_long_stamps(); });
+        scheduler_->deliver_hints_to(no_node);
         std::uint64_t bytes = 0;
         if (must_prune && placement().copies() == Ring::Replication::replication_factor) (void)purge(bytes);
     }
@@ -866,6 +829,7 @@ private:
     RingUpkeep<typename P::Threads> upkeep_{environment_};
     mutable LoadMeter<typename P::Threads> load_meter_{};
     std::shared_ptr<void> collections_in_use_{};
+    std::unique_ptr<RepairScheduler<Ring>> scheduler_;
 };
 
 } // namespace kvilt::cluster

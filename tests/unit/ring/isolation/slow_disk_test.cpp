@@ -239,6 +239,10 @@ TEST_CASE_TEMPLATE("a hung node blocks no call of the operator", Store, Careful,
         }
         CHECK(world.stuck_calls() > 0);
     }
+    SUBCASE("repair() is the first to notice") {
+        (void)store.cluster().repair();
+        CHECK(world.stuck_calls() > 0);
+    }
     SUBCASE("replace() is the first to notice") {
         store.cluster().replace(NodeId{1}, {.directory = "spare"}).value();
         CHECK(store.cluster().differences().value() == 0);

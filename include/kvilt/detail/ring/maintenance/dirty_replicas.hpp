@@ -24,14 +24,14 @@ public:
     }
 
     // Whether the node may differ from the others, and a comparison now would settle that.
-    bool any(NodeId node) const {
+    bool is_dirty(NodeId node) const {
         const NodeRecord record = cluster_.node_slot(node).record();
         const Known& known = known_[node.number];
         return can_settle(node) &&
                (known.doubts != record.settled_doubts || known.failed_writes != record.settled_failed_writes);
     }
     // Whether any node may lack writes that another one had no room for, and a comparison now would settle that.
-    bool any_refusals() const {
+    bool has_dropped_hints() const {
         bool any = false;
         for (std::uint32_t node = 0; node < known_.size(); ++node) {
             if (!cluster_.known(NodeId{node})) continue; // it has left
@@ -42,8 +42,8 @@ public:
     }
 
     // Call it when every two nodes that are running and connected have been compared.
-    void settle() {
-        const bool refusals = any_refusals();
+    void mark_clean() {
+        const bool refusals = has_dropped_hints();
         for (std::uint32_t node = 0; node < known_.size(); ++node)
             if (can_settle(NodeId{node}))
                 cluster_.node_slot(NodeId{node}).change_record([&](auto& record) {

@@ -92,9 +92,7 @@ public:
             return changed;
         };
         KVILT_TRY(rebuild.run(node, change_directory));
-        (void)cluster_.nodes().each([&](NodeId other, Node& member) { // if it fails, the next repair() delivers them
-            return other == node ? Result<void>{} : deliver_hints(member, node, [](const auto&) {}, rebuild.throttle());
-        });
+        cluster_.scheduler().deliver_hints_to(node, &rebuild.throttle());
         return rebuild.report();
     }
 
@@ -167,6 +165,7 @@ private:
     };
 
     const typename Ring::Placement& placement() const noexcept { return cluster_.placement(); }
+    const ReplicaRepairer<Ring>& repairer() const noexcept { return cluster_.scheduler().repairer(); }
     std::uint32_t front() const noexcept { return cluster_.front().number; }
     static std::string name_of(NodeId node) { return "node " + std::to_string(node.number); }
 
@@ -270,7 +269,7 @@ private:
         MemberTable table = placement().members();
         KVILT_TRY(apply(change, table)); // whether there are enough nodes
         KVILT_TRY(check_running(no_node));
-        KVILT_TRY(cluster_.exchange_all_pairs());
+        KVILT_TRY(repairer().reconcile_members());
         auto& identity = cluster_.opener().ring_identity();
         identity.set_written(std::max(copies, placement().copies())); // until the change is complete, nobody writes
         KVILT_TRY(cluster_.begin_generation()); // which makes durable what the nodes have exchanged
@@ -383,15 +382,12 @@ private:
     // A node that leaves stays until other nodes have what it had stored for them.
     Result<void> deliver_hints_of_leaving() {
         const MemberTable table = placement().members();
-        Result<void> delivered;
-        for (std::uint32_t from = 0; from < table.members.size(); ++from)
-            if (table.members[from].state == MemberState::leaving)
-                cluster_.node_slot(NodeId{from}).with([&](Node& member) {
-                    for (std::uint32_t to = 0; to < table.members.size() && delivered; ++to)
-                        if (to != from && cluster_.known(NodeId{to}) && member.hints().count() != 0)
-                            delivered = deliver_hints(member, NodeId{to}, [](const auto&) {});
-                });
-        return delivered;
+        RepairWork work;
+        return cluster_.nodes().each([&](NodeId node, Node& member) -> Result<void> {
+            if (node.number >= table.members.size() || table.members[node.number].state != MemberState::leaving)
+                return {};
+            return repairer().drain_hints(member, [](const Error&) { return true; }, work);
+        });
     }
 
     // A node without room for the tombstones keeps the data until a later change. Nobody reads them.

@@ -3,10 +3,12 @@
 #pragma once
 
 #include <kvilt/detail/ring/cluster.hpp>
+#include <kvilt/detail/ring/maintenance/replica_repairer.hpp>
 #include <kvilt/detail/ring/maintenance/replica_rescue.hpp>
 #include <kvilt/detail/ring/repair/fence_operation.hpp>
 #include <kvilt/ring/reports.hpp>
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <string>
@@ -62,9 +64,10 @@ public:
         KVILT_TRY_ASSIGN(lost, lost_nodes(cluster_, node));
         lost_ = std::move(lost);
         RebuildReport report = report_;
-        count_copies(node, report);
+        const std::size_t survivors = count_survivors(node, report);
         KVILT_TRY(check_accepted(node, report));
-        const bool sleeps = Ring::Threads::many && has_spare_copies(node);
+        // If one more failure would lose data, finishing quickly matters more than request latency.
+        const bool sleeps = Ring::Threads::many && survivors >= 2;
         throttle_.begin(sleeps ? cluster_.upkeep().environment.clock : nullptr, cluster_.upkeep().closing);
         if constexpr (Ring::has_member_table) {
             const typename Cluster<Ring>::Gate::Closed closed(cluster_.nodes().gate());
@@ -92,15 +95,23 @@ public:
 
 private:
     using Node = Member<Ring>;
+    using Comparison = typename ReplicaRepairer<Ring>::Comparison;
 
+    const ReplicaRepairer<Ring>& repairer() const noexcept { return cluster_.scheduler().repairer(); }
     std::uint32_t nodes() const noexcept { return static_cast<std::uint32_t>(cluster_.placement().nodes()); }
     std::string name_of(NodeId node) const { return "node " + std::to_string(node.number); }
 
-    void count_copies(NodeId node, RebuildReport& report) const {
+    auto peer_is_running() const {
+        return [this](NodeId, NodeId peer) { return cluster_.node_slot(peer).is_running(); };
+    }
+
+    // Adds the node's shards to the report. Returns the smallest number of surviving replicas that any of them has.
+    std::size_t count_survivors(NodeId node, RebuildReport& report) const {
         const auto& placement = cluster_.placement();
         const auto plan =
             Ring::Replication::write_plan(ConsistencyLevel::standard, cluster_.front_coordinator().replication());
         const std::size_t written = plan ? plan->needed : 1;
+        std::size_t fewest = ~std::size_t{0};
         for (ShardId shard = 0; shard < placement.shards(); ++shard) {
             if (!placement.holds(shard, node)) continue;
             std::size_t left = 0;
@@ -109,21 +120,9 @@ private:
             ++report.shards;
             report.shards_short += left != 0 && left + written <= placement.replicas(shard).size();
             report.shards_empty += left == 0;
+            fewest = std::min(fewest, left);
         }
-    }
-
-    // Whether every key of the node has more than one other replica. If not, another loss would be too much, so that
-    // the rebuild must hurry.
-    bool has_spare_copies(NodeId node) const {
-        const auto& placement = cluster_.placement();
-        for (ShardId shard = 0; shard < placement.shards(); ++shard) {
-            if (!placement.holds(shard, node)) continue;
-            std::size_t left = 0;
-            for (const NodeId replica : placement.replicas(shard))
-                left += replica != node && cluster_.node_slot(replica).is_running();
-            if (left < 2) return false;
-        }
-        return true;
+        return fewest;
     }
 
     Result<void> check_accepted(NodeId node, const RebuildReport& report) const {
@@ -151,7 +150,9 @@ private:
         const std::string directory = node_slot.record().directory;
         KVILT_TRY_ASSIGN(old, take_old_node(node));
         // In a ring with leaders, what no majority has was never acknowledged, unless other disks are lost.
-        auto done = old == nullptr || Ring::has_leader ? Result<void>() : rescue(node, *old, was_running, report);
+        Result<void> done;
+        if constexpr (!Ring::has_leader)
+            if (old != nullptr) done = rescue(*old, was_running, report);
         const bool unsaved = !done && done.error() == Errc::full && change_directory;
         if (done || unsaved) done = undo_moves_of(node);
         if (done && change_directory) done = change_directory(lost_);
@@ -187,7 +188,7 @@ private:
         // With leaders: from now on the votes that the node has forgotten count for no candidate.
         KVILT_TRY(fence_old_requests(*member));
         if (unsaved != nullptr) KVILT_TRY(copy_to_successor(*unsaved, *member, report));
-        KVILT_TRY(gather(node, *member, report));
+        KVILT_TRY(gather(*member, report));
         KVILT_TRY(cluster_.mark_complete(node, *member));
         cluster_.node_slot(node).attach(std::move(member));
         return {};
@@ -212,17 +213,13 @@ private:
         return {};
     }
 
-    Result<void> rescue(NodeId node, Node& old, bool was_running, RebuildReport& report) {
-        for (std::uint32_t other = 0; other < nodes(); ++other) {
-            if (NodeId{other} == node) continue;
-            const auto delivered = deliver_hints(old, NodeId{other}, [](const auto&) {}, throttle_);
-            if (delivered) continue;
-            if (delivered.error() == Errc::closed) return delivered;
-            const bool refused = delivered.error() == Errc::unavailable || delivered.error() == Errc::full;
-            if (refused && cluster_.node_slot(NodeId{other}).is_running())
-                return delivered; // the hints may be the only copies of acknowledged writes
-        }
-        if (was_running && send_differences(node, old, report)) return {};
+    Result<void> rescue(Node& old, bool was_running, RebuildReport& report) {
+        // A hint may be the only copy of an acknowledged write, so a target that rejects it stops the rebuild. Hints
+        // that the damaged node cannot read are lost in any case.
+        const auto is_rejection = [](const Error& error) { return error == Errc::unavailable || error == Errc::full; };
+        RepairWork work{.throttle = &throttle_};
+        KVILT_TRY(repairer().drain_hints(old, is_rejection, work));
+        if (was_running && send_differences(old, report)) return {};
         ReplicaRescue<Ring> cells(old, lost_, throttle_);
         KVILT_TRY(cells.run());
         report.cells_saved += cells.cells();
@@ -243,19 +240,17 @@ private:
 
     // Sends only what the other nodes lack, and makes it durable there. Returns false if the node is damaged or another
     // one does not answer.
-    bool send_differences(NodeId node, Node& old, RebuildReport& report) {
-        if constexpr (!Ring::has_leader)
-            for (std::uint32_t other = 0; other < nodes(); ++other) {
-                if (NodeId{other} == node || !cluster_.node_slot(NodeId{other}).is_running()) continue;
-                auto operation = old.repair_with(NodeId{other});
-                Result<void> sent = run_throttled(operation, throttle_);
-                report.cells_saved += operation.sent();
-                cluster_.node_slot(NodeId{other}).with([&](Node& member) {
-                    if (sent) sent = member.metadata().make_durable();
-                });
-                if (!sent) return false;
-            }
-        return true;
+    bool send_differences(Node& old, RebuildReport& report) {
+        const auto sync_peer = [this](const Comparison& compared) {
+            Result<void> sent = compared.result;
+            if (sent)
+                cluster_.node_slot(compared.peer).with([&](Node& peer) { sent = peer.metadata().make_durable(); });
+            return sent;
+        };
+        RepairWork work{.throttle = &throttle_};
+        const bool sent = repairer().reconcile_all({.detached = &old}, peer_is_running(), sync_peer, work).has_value();
+        report.cells_saved += work.cells_sent;
+        return sent;
     }
 
     // Afterwards the acknowledgements of the lost replica count for no write in progress, and the new node has the
@@ -272,7 +267,7 @@ private:
         return {};
     }
 
-    Result<void> gather(NodeId node, Node& member, RebuildReport& report) {
+    Result<void> gather(Node& member, RebuildReport& report) {
         if constexpr (Ring::has_leader) {
             auto operation = member.gather(lost_);
             const Result<void>& gathered = operation.run();
@@ -280,27 +275,28 @@ private:
             report.bytes += operation.bytes();
             return gathered;
         } else {
-            for (std::uint32_t other = 0; other < nodes(); ++other) {
-                if (NodeId{other} == node || !cluster_.node_slot(NodeId{other}).is_running()) continue;
-                const auto run = [&](auto operation) -> Result<void> {
-                    Result<void> done = run_throttled(operation, throttle_);
-                    report.cells += operation.received();
-                    report.bytes += operation.bytes();
-                    return done;
-                };
-                Result<void> gathered = run(member.repair_with(NodeId{other}));
-                if (!gathered && gathered.error() == Errc::full) gathered = run(member.receive_from(NodeId{other}));
-                if (gathered) continue;
-                const bool unreadable = gathered.error() == Errc::corruption || gathered.error() == Errc::io;
-                if (!unreadable || accepted_ == AcceptedLoss::none) return gathered;
-                Result<void> saved; // reads what it can from the damaged node, which must be rebuilt next
-                cluster_.node_slot(NodeId{other}).with([&](Node& damaged) {
-                    saved = ReplicaRescue<Ring>(damaged, member, throttle_).run();
-                });
-                KVILT_TRY(saved);
-            }
+            RepairWork work{.throttle = &throttle_};
+            const auto check = [&](const Comparison& compared) { return gather_despite_error(member, compared, work); };
+            KVILT_TRY(repairer().reconcile_all({.detached = &member}, peer_is_running(), check, work));
+            report.cells += work.cells_received;
+            report.bytes += work.bytes;
             return {};
         }
+    }
+
+    // A full peer can still send its data. A damaged peer sends what it can read, and must be rebuilt next.
+    Result<void> gather_despite_error(Node& member, const Comparison& compared, RepairWork& work) {
+        Result<void> result = compared.result;
+        const auto is_same_peer = [&](NodeId, NodeId peer) { return peer == compared.peer; };
+        if (!result && result.error() == Errc::full)
+            result =
+                repairer().reconcile_all({.exchange = Exchange::receive_only, .detached = &member}, is_same_peer, work);
+        const bool is_unreadable = !result && (result.error() == Errc::corruption || result.error() == Errc::io);
+        if (is_unreadable && accepted_ != AcceptedLoss::none)
+            cluster_.node_slot(compared.peer).with([&](Node& damaged) {
+                result = ReplicaRescue<Ring>(damaged, member, throttle_).run();
+            });
+        return result;
     }
 
     Cluster<Ring>& cluster_;

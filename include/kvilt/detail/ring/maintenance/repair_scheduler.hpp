@@ -1,9 +1,18 @@
-// Keeps a ring healthy without an operator, a piece of work at a time.
-// docs/policies/replication.md
+// Owns all repair work of a ring, whether an admin call asks for it or it runs in the background.
+// docs/design/quorum_write.md
+//
+// Background work consists of short tasks, which run_next_task() picks in order of urgency. Each kind of task saves its
+// position, so the next call continues where the previous one ran out of budget.
+//
+// 1. The lock order is mutex_, then RingUpkeep::members_mutex, then the cluster's operator_mutex().
+// 2. mutex_ guards the state of background work, and is held for a whole call of maintain(). The other two locks are
+//    held for one task, so admin calls and membership changes can run between tasks.
+// 3. On-demand repairs need only operator_mutex(), and do not touch the state of background work.
+// 4. Tasks skip congested nodes, and tasks that need every node are postponed while any node is congested. A disk that
+//    hangs in the middle of a task is fenced; see Supervisor::Impatience.
 #pragma once
 
 #include <kvilt/detail/engine/read/scrubber.hpp>
-#include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/ring/maintenance/anti_entropy_round.hpp>
 #include <kvilt/detail/ring/maintenance/expiry_reclaimer.hpp>
 #include <kvilt/detail/ring/maintenance/member_changes.hpp>
@@ -18,34 +27,31 @@
 #include <optional>
 #include <utility>
 
-namespace kvilt {
-
-template <class Ring>
-class ClusterAdmin;
-
-} // namespace kvilt
-
 namespace kvilt::cluster {
 
-// Remembers where it was, so that it goes on there. It holds the operator's lock only for one piece of work.
 // Thread-safe under threads::Many.
 template <class Ring>
 class RepairScheduler {
 public:
     using P = typename Ring::P;
 
-    explicit RepairScheduler(Cluster<Ring>& cluster) : cluster_(cluster) {}
-    ~RepairScheduler() {
-        stopping_.store(true);
+    explicit RepairScheduler(Cluster<Ring>& cluster) : cluster_(cluster), repairer_(cluster) {}
+
+    // Cancels long-running work and joins the background threads. Call it before the nodes are closed.
+    void stop() {
+        cluster_.upkeep().closing.store(true);
         worker_.reset();
         healer_.reset();
+        check_.reset();
     }
+
+    // ---- Background work
 
     MaintainReport run(const MaintainOptions& options) {
         const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
         cluster_.nodes().drain();
         const std::lock_guard lock(mutex_);
-        return run_tasks(options, [this] { return do_next(); });
+        return run_tasks(options, [this] { return run_next_task(); });
     }
 
     // Starts the thread that brings nodes back after a slow or hung disk, whether or not anybody calls maintain().
@@ -63,6 +69,86 @@ public:
         worker_->tick_every(interval);
     }
 
+    // ---- On-demand repairs that take operator_mutex(); see the functions of ClusterAdmin that call them
+
+    Result<RepairReport> repair() {
+        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        const std::lock_guard lock(cluster_.operator_mutex());
+        KVILT_TRY(cluster_.check_none_congested());
+        cluster_.nodes().drain();
+        RepairReport report;
+        DirtyReplicas dirty(cluster_);
+        bool is_any_running = false;
+        for (NodeId node{0}; node.number < nodes(); ++node.number)
+            if (is_running(node))
+                is_any_running = true;
+            else if (cluster_.known(node))
+                report.skipped.push_back(node);
+        if (!is_any_running)
+            return failure(Errc::unavailable, "repair", "no node is running: start or rebuild one first");
+        RepairWork work;
+        (void)repairer_.deliver_hints(no_node, no_node, work); // anti-entropy reports any error that persists
+        if constexpr (Ring::has_leader)
+            KVILT_TRY(repairer_.repair_followers(no_node, work));
+        else
+            KVILT_TRY(reconcile_and_rebuild(work, report));
+        dirty.mark_clean();
+        report.hints_delivered = work.hints_delivered;
+        report.exchanges = work.comparisons;
+        report.cells = work.cells_sent + work.cells_received;
+        report.bytes = work.bytes;
+        report.purged_keys = cluster_.purge(report.bytes).value_or(0); // on failure, the tombstones are kept
+        return report;
+    }
+
+    Result<std::uint64_t> count_differences() {
+        const std::lock_guard lock(cluster_.operator_mutex());
+        KVILT_TRY(cluster_.check_none_congested());
+        cluster_.nodes().drain();
+        RepairWork work;
+        const auto can_communicate = [this](NodeId a, NodeId b) { return repairer_.can_communicate(a, b); };
+        KVILT_TRY(repairer_.reconcile_all({.exchange = Exchange::compare_only}, can_communicate, work));
+        return work.differing_keys;
+    }
+
+    Result<std::uint64_t> scrub() {
+        const std::lock_guard lock(cluster_.operator_mutex());
+        std::uint64_t rebuilt = 0;
+        for (std::uint32_t node = 0; node < nodes(); ++node) KVILT_TRY(rebuild_if_damaged(NodeId{node}, rebuilt));
+        return rebuilt;
+    }
+
+    // ---- On-demand repairs whose caller holds operator_mutex()
+
+    const ReplicaRepairer<Ring>& repairer() const noexcept { return repairer_; }
+
+    // Delivers the hints for a node that has come back, or for all nodes if it is no_node. Errors are ignored, because
+    // the hints remain stored until the next maintain() or repair().
+    void deliver_hints_to(NodeId node, Throttle* throttle = nullptr) const {
+        RepairWork work{.throttle = throttle};
+        (void)repairer_.deliver_hints(no_node, node, work);
+    }
+
+    // Checks the `stopped` flag so that maintenance never restarts a node that the operator has just stopped.
+    Result<void> start_unless_stopped(NodeId node) {
+        auto& slot = cluster_.node_slot(node);
+        if (slot.is_running() || slot.record().stopped) return {};
+        const auto reserve = cluster_.opener().use_reserve();
+        auto member = P::on_disk ? cluster_.open_existing(node)
+                                 : failure(Errc::not_found, "start node", "its data was only in memory: use rebuild()");
+        if (!member) {
+            slot.set_down_reason(member.error());
+            return std::unexpected(std::move(member).error());
+        }
+        slot.attach(std::move(*member));
+        KVILT_TRY(cluster_.share_generations());
+        RepairWork work;
+        KVILT_TRY(repairer_.deliver_hints(no_node, node, work));
+        if constexpr (Ring::has_leader) // a group without a leader catches up after its next election
+            (void)repairer_.repair_followers(node, work);
+        return {};
+    }
+
 private:
     using Node = Member<Ring>;
     static constexpr std::uint64_t second_us = 1'000'000;
@@ -70,7 +156,57 @@ private:
     std::uint32_t nodes() const { return static_cast<std::uint32_t>(cluster_.placement().nodes()); }
     std::uint64_t now_us() const { return to_us(cluster_.upkeep().environment.clock->monotonic_time()); }
     std::uint64_t wall_us() const { return to_us(cluster_.upkeep().environment.clock->wall_time()); }
-    std::uint64_t bytes_left() const { return options_.bytes_max - std::min(options_.bytes_max, report_.bytes); }
+    bool is_running(NodeId node) const { return cluster_.node_slot(node).is_running(); }
+
+    // Reconciles all pairs of nodes that can reach each other. A pair that runs into corruption is compared again after
+    // its damaged nodes have been rebuilt.
+    Result<void> reconcile_and_rebuild(RepairWork& work, RepairReport& report) {
+        const auto is_wanted = [&](NodeId a, NodeId b) {
+            if (repairer_.can_communicate(a, b)) return true;
+            if (!is_running(a) || !is_running(b)) return false;
+            for (const NodeId node : {a, b})
+                if (std::find(report.skipped.begin(), report.skipped.end(), node) == report.skipped.end())
+                    report.skipped.push_back(node);
+            return false;
+        };
+        const auto check = [&](const typename ReplicaRepairer<Ring>::Comparison& compared) -> Result<void> {
+            if (compared.result || compared.result.error() != Errc::corruption) return compared.result;
+            for (const NodeId node : {compared.node, compared.peer})
+                KVILT_TRY(rebuild_if_damaged(node, report.rebuilt));
+            const auto is_same_pair = [&](NodeId a, NodeId b) { return a == compared.node && b == compared.peer; };
+            return repairer_.reconcile_all({}, is_same_pair, work);
+        };
+        return repairer_.reconcile_all({}, is_wanted, check, work);
+    }
+
+    Result<void> rebuild_if_damaged(NodeId node, std::uint64_t& rebuilt) {
+        Result<std::uint64_t> verified = 0;
+        cluster_.node_slot(node).with([&](Node& member) {
+            if constexpr (P::on_disk) verified = member.engine().verify();
+            if (verified)
+                cluster_.node_slot(node).change_record(
+                    [&](NodeRecord& record) { record.settled_corruptions = member.corruption_errors(); });
+        });
+        if (verified) return {};
+        if (!is_damage(verified.error())) return std::unexpected(std::move(verified).error());
+        KVILT_TRY(Rebuild<Ring>(cluster_, AcceptedLoss::none).run(node));
+        ++rebuilt;
+        return {};
+    }
+
+    // ---- Task selection
+
+    // Runs part of a task under operator_mutex(), within the remaining budget, and adds its totals to the report.
+    RepairWork run_repair(kvilt::detail::FunctionRef<void(RepairWork&)> repair) {
+        RepairWork work{.bytes_max = options_.bytes_max - std::min(options_.bytes_max, report_.bytes)};
+        const std::lock_guard lock(cluster_.operator_mutex());
+        repair(work);
+        report_.hints_delivered += work.hints_delivered;
+        report_.comparisons += work.comparisons;
+        report_.cells += work.cells_sent + work.cells_received;
+        report_.bytes += work.bytes;
+        return work;
+    }
 
     // Calls do_task() until it returns false because nothing is due, or the budget is used up. Requires mutex_.
     MaintainReport run_tasks(const MaintainOptions& options, kvilt::detail::FunctionRef<bool()> do_task) {
@@ -80,24 +216,18 @@ private:
         const std::uint64_t begin_us = now_us();
         do {
             const std::lock_guard members(cluster_.upkeep().members_mutex);
-            if (stopping_.load() || !do_task()) return report_;
+            if (cluster_.upkeep().closing.load() || !do_task()) return report_;
         } while (now_us() - begin_us < to_us(options.time_max) && report_.bytes < options.bytes_max);
         report_.more = true;
         return report_;
     }
 
-    bool do_next() {
+    bool run_next_task() {
         if (restart_stalled_nodes() || catch_up_followers() || mend_nodes() || deliver_hints()) return true;
         return (all_respond() && (move_shards() || compare() || purge() || reclaim_expired())) || check_files();
     }
 
     bool all_respond() const { return cluster_.check_none_congested().has_value(); }
-
-    // Like NodeSlot::with(), but skips a node that would keep the caller waiting for its disk.
-    template <class Act>
-    bool with_responsive(NodeId node, Act act) const {
-        return !cluster_.node_slot(node).is_congested() && cluster_.node_slot(node).with(act);
-    }
 
     // ---- nodes that have had a slow or hung disk
 
@@ -155,10 +285,6 @@ private:
         is_repairing_ = true;
         return true;
     }
-    Result<void> start_unless_stopped(NodeId node) {
-        return ClusterAdmin<Ring>(kvilt::detail::BackendRef<Cluster<Ring>>::during_call(cluster_))
-            .start_unless_stopped(node);
-    }
 
     // See FollowerCatchUp::catch_up_if_needed(). If this fails, the follower's next write asks for it again.
     bool catch_up_followers() {
@@ -166,13 +292,10 @@ private:
             for (std::uint32_t number = 0; cluster_.nodes().supervisor() != nullptr && number < nodes(); ++number) {
                 IsolatedNode& follower = *cluster_.node_slot(NodeId{number}).isolated();
                 if (!follower.is_lagging() || !all_respond()) continue;
-                const std::lock_guard lock(cluster_.operator_mutex());
-                typename Ring::RepairFollowers operation(cluster_.front_coordinator(), NodeId{number});
-                operation.skip_sweeps();
-                follower.set_lagging(false);
-                (void)operation.run();
-                report_.cells += operation.cells_sent();
-                report_.bytes += operation.bytes();
+                run_repair([&](RepairWork& work) {
+                    follower.set_lagging(false);
+                    (void)repairer_.repair_followers(NodeId{number}, work, /*skip_sweeps=*/true);
+                });
             }
         return false;
     }
@@ -205,7 +328,8 @@ private:
     void look_for_files() {
         next_look_us_ = now_us() + 60 * second_us;
         for (std::uint32_t node = 0; node < nodes(); ++node)
-            with_responsive(NodeId{node}, [](Node& member) { (void)member.engine().check_present(); });
+            if (auto& slot = cluster_.node_slot(NodeId{node}); !slot.is_congested())
+                slot.with([](Node& member) { (void)member.engine().check_present(); });
     }
 
     // After a failure the next attempt waits twice as long, up to five minutes.
@@ -286,32 +410,12 @@ private:
 
     // Visits each node once in a call, and begins with the one at which the last call has stopped.
     bool deliver_hints() {
-        for (; senders_ < nodes(); ++senders_, sender_ = (sender_ + 1) % nodes()) {
-            bool any = false;
-            const std::lock_guard lock(cluster_.operator_mutex());
-            with_responsive(NodeId{sender_}, [&](Node& member) {
-                for (std::uint32_t to = 0; member.hints().count() != 0 && to < nodes(); ++to)
-                    any = deliver_hints(member, NodeId{to}) || any;
-            });
-            if (any) return true;
-        }
+        const auto deliver = [this](RepairWork& work) {
+            (void)repairer_.deliver_hints(NodeId{sender_}, no_node, work);
+        };
+        for (; senders_ < nodes(); ++senders_, sender_ = (sender_ + 1) % nodes())
+            if (run_repair(deliver).hints_delivered != 0) return true;
         return false;
-    }
-
-    bool deliver_hints(Node& from, NodeId to) {
-        if (to == from.coordinator().self() || !cluster_.node_slot(to).is_running() ||
-            cluster_.node_slot(to).is_congested() || !cluster_.network().connected(from.coordinator().self(), to))
-            return false;
-        std::uint64_t delivered = 0;
-        for (int attempt = 0; attempt < 2; ++attempt) { // the node may learn of a fence only by a refusal
-            auto operation = from.deliver_hints_to(to);
-            const bool over = operation.run_part(bytes_left());
-            delivered += operation.hints_delivered();
-            report_.bytes += operation.bytes();
-            if (!over || operation.result() || operation.result().error() != Errc::unavailable) break;
-        }
-        report_.hints_delivered += delivered;
-        return delivered != 0;
     }
 
     // ---- shards that have yet to move, because a change was interrupted or the ring gets more copies
@@ -340,16 +444,14 @@ private:
             if (now_us() < next_round_us_) return false;
             round_.emplace(cluster_,
                            now_us() >= next_full_round_us_ && is_due("compared", to_us(options_.compare_every)));
-            if (!round_->needed()) {
+            if (!round_->has_work()) {
                 round_.reset();
                 return false;
             }
         }
-        ComparedPart part;
-        if (!round_->step(bytes_left(), part)) end_round();
-        report_.comparisons += part.comparisons;
-        report_.cells += part.cells;
-        report_.bytes += part.bytes;
+        bool is_over = false;
+        run_repair([&](RepairWork& work) { is_over = !round_->step(repairer_, work); });
+        if (is_over) end_round();
         return true;
     }
 
@@ -358,35 +460,28 @@ private:
             next_round_us_ = now_us() + (60 * second_us << std::min(failed_rounds_++, 6U)); // up to an hour
         } else {
             failed_rounds_ = 0;
-            if (round_->all_nodes()) {
-                write_all("compared", wall_us());
+            if (round_->is_full()) {
+                // A node that cannot store the time now gets another chance after the next round.
+                (void)cluster_.nodes().each(
+                    [&](NodeId, Node& member) { return member.metadata().write("compared", wall_us()); });
                 next_full_round_us_ = now_us() + to_us(options_.compare_every);
             }
-            if (round_->all_nodes() || cluster_.upkeep().has_tombstones.load()) purge_from_ = 0;
+            if (round_->is_full() || cluster_.upkeep().has_tombstones.load()) purge_from_ = 0;
         }
         round_.reset();
     }
 
     // Whether `name`, a time that each node has stored, is `interval_us` ago on any running node.
-    bool is_due(const char* name, std::uint64_t interval_us) const {
-        bool due = false;
-        for (std::uint32_t node = 0; node < nodes(); ++node) due = due || is_due(NodeId{node}, name, interval_us);
-        return due;
-    }
-    bool is_due(NodeId node, const char* name, std::uint64_t interval_us) const {
+    bool is_due(const char* name, std::uint64_t interval_us, NodeId only = no_node) const {
         if (interval_us == to_us(never)) return false;
         bool due = false;
-        cluster_.node_slot(node).with([&](Node& member) {
-            const std::uint64_t last_us = member.metadata().read(name).value_or(0);
-            const std::uint64_t wall = wall_us();
+        (void)cluster_.nodes().each([&](NodeId node, Node& member) -> Result<void> {
+            if (due || (only != no_node && node != only)) return {};
+            const std::uint64_t last_us = member.metadata().read(name).value_or(0), wall = wall_us();
             due = last_us > wall || wall - last_us >= std::max<std::uint64_t>(interval_us, 1);
+            return {};
         });
         return due;
-    }
-    // A node that accepts no writes now is asked again after the next round.
-    void write_all(const char* name, std::uint64_t number) {
-        for (std::uint32_t node = 0; node < nodes(); ++node)
-            cluster_.node_slot(NodeId{node}).with([&](Node& member) { (void)member.metadata().write(name, number); });
     }
 
     // In parts, because the nodes read all keys to find tombstones. If a node is down, the next round tries again.
@@ -432,7 +527,7 @@ private:
         const bool running = cluster_.node_slot(node).with([&](Node& member) {
             suspected = record.must_be_checked || member.corruption_errors() > record.settled_corruptions;
         });
-        return running && (suspected || is_due(node, "checked", to_us(options_.check_every)));
+        return running && (suspected || is_due("checked", to_us(options_.check_every), node));
     }
 
     void check_next_file(NodeId node) {
@@ -470,9 +565,9 @@ private:
     }
 
     Cluster<Ring>& cluster_;
+    ReplicaRepairer<Ring> repairer_;
     [[no_unique_address]] typename P::Threads::Mutex mutex_{};
     [[no_unique_address]] typename P::Threads::Mutex worker_mutex_{};
-    typename P::Threads::template Atomic<bool> stopping_{false};
     MaintainOptions options_{};
     MaintainReport report_{};
     std::uint64_t next_look_us_ = 0;    // for removed files

@@ -44,13 +44,4 @@ private:
     std::uint64_t began_us_ = 0;
 };
 
-// Runs an operation a part at a time, with pauses.
-template <class Operation>
-Result<void> run_throttled(Operation& operation, Throttle& throttle) {
-    constexpr std::uint64_t bytes_at_once = 256 * 1024; // of messages
-    while (!operation.run_part(bytes_at_once)) KVILT_TRY(throttle.take());
-    KVILT_TRY(operation.result());
-    return throttle.take();
-}
-
 } // namespace kvilt::cluster

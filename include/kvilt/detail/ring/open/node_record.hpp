@@ -7,7 +7,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 
@@ -39,18 +38,10 @@ template <ThreadsTag Threads>
 struct RingUpkeep {
     Environment environment{};
     typename Threads::template Atomic<bool> has_tombstones{false}; // a key was erased since the last purge
-    std::shared_ptr<void> maintenance{};                           // what maintains the ring, if anything does
     std::atomic<bool> closing{false};                              // ends what may take long
     typename Threads::template Atomic<std::uint32_t> changes{0};   // of the members: calls that are under way
     // Maintenance and changes of the members hold it for one piece of work, and lock it before the operator's mutex.
     [[no_unique_address]] typename Threads::Mutex members_mutex{};
-    [[no_unique_address]] typename Threads::Mutex scheduler_mutex{}; // guards the creation of `maintenance`
-
-    // Waits for the thread that maintains the ring.
-    void end() {
-        closing.store(true);
-        maintenance.reset();
-    }
 };
 
 } // namespace kvilt::cluster

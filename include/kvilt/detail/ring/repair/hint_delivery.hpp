@@ -1,7 +1,6 @@
 // Hinted handoff: delivers the hints that this node has stored for another one.
 #pragma once
 
-#include <kvilt/detail/ring/maintenance/throttle.hpp>
 #include <kvilt/detail/ring/node/hints.hpp>
 #include <kvilt/detail/ring/repair/sequential_operation.hpp>
 
@@ -53,22 +52,5 @@ private:
     std::vector<Hint> batch_{};
     std::uint64_t hints_delivered_ = 0;
 };
-
-// Delivers the hints that `from` stores for `to`. Calls see(const DeliverHints&) after each attempt. It tries twice,
-// because the node may learn of a fence only by a refusal.
-template <class Member, class See>
-Result<void> deliver_hints(Member& from, NodeId to, See see, Throttle& throttle) {
-    for (int attempt = 0;; ++attempt) {
-        auto operation = from.deliver_hints_to(to);
-        const Result<void> result = run_throttled(operation, throttle);
-        see(operation);
-        if (result || attempt == 1 || result.error() != Errc::unavailable) return result;
-    }
-}
-template <class Member, class See>
-Result<void> deliver_hints(Member& from, NodeId to, See see) {
-    Throttle none;
-    return deliver_hints(from, to, see, none);
-}
 
 } // namespace kvilt::cluster
