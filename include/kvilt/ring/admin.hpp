@@ -129,7 +129,7 @@ public:
         cluster_->nodes().drain();
         const auto reserve = cluster_->opener().use_reserve();
         if (cluster_->node_slot(node).is_running())
-            (void)cluster_->begin_generation(node); // if it fails, closing the node reports the error
+            (void)cluster_->begin_generation(node); // on failure, closing the node reports the error
         const auto stopped = cluster_->node_slot(node).detach();
         cluster_->node_slot(node).change_record([](auto& record) { record.stopped = true; });
         return stopped == nullptr ? Result<void>{} : stopped->close();
@@ -472,7 +472,7 @@ public:
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> continue_moves(const MoveProgress& progress = {}) {
         KVILT_TRY(cluster_.check());
-        return changes().go_on(progress);
+        return changes().continue_moves(progress);
     }
 
 private:

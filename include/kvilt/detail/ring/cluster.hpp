@@ -1,5 +1,4 @@
-// A ring in one process: several nodes, each with an engine and a directory of its own, that replicate each other's
-// keys.
+// A replicated cluster in one process. Each node has its own engine and directory.
 // docs/policies/replication.md
 #pragma once
 
@@ -36,11 +35,11 @@ class MemberChanges;
 template <class Ring>
 class RepairScheduler;
 
-// The next table of members, and what it contains.
+// The result of Cluster::change_members().
 struct ChangedMembers {
     MemberTable table{};
-    bool applied = false; // the change
-    bool settled = false; // no shard has to move any more
+    bool applied = false; // the table includes the requested change
+    bool settled = false; // no shards remain to be moved
 };
 
 // A Backend: see docs/design/backend.md.
@@ -59,8 +58,8 @@ public:
     using Options = ClusterOptions<Ring>;
     using Gate = typename RingNodes<Ring>::Gate;
 
-    // A node whose engine cannot be opened is down and gives the reason; the others start. Fails if an engine is locked
-    // or belongs to another composition, or if no node can be opened.
+    // A node whose engine cannot be opened stays down and records the reason, while the others start. Fails if an
+    // engine is locked or was written by a different composition, or if no node can be opened.
     template <class... Where>
     static Result<std::unique_ptr<Cluster>> open(Options options, const Where&... where) {
         static_assert(Backend<Cluster>);
@@ -71,17 +70,17 @@ public:
         KVILT_TRY(cluster->isolate_disks());
         KVILT_TRY(cluster->opening_.begin(cluster->nodes_.placement()));
         cluster->nodes_.grow(cluster->placement().nodes());
-        KVILT_TRY(cluster->begin());
+        KVILT_TRY(cluster->start_nodes());
         KVILT_TRY(cluster->opening_.create_manifest());
         if (marks_first_ttl<C> && cluster->ttl_state_.in_use()) KVILT_TRY(cluster->opening_.add_ttl_marker());
         (void)cluster->share_generations(); // a node that misses them learns them later
         cluster->deliver_hints_after_opening();
-        if constexpr (members_can_change<Ring>) // if a source is down, they receive them when the change goes on
+        if constexpr (members_can_change<Ring>) // if a source is down, the moves complete when the change is resumed
             (void)cluster->complete_moves([](const auto&, std::size_t) {});
-        if constexpr (copies_can_change<Ring>) KVILT_TRY(MemberChanges<Ring>(*cluster).change_copies());
+        if constexpr (copies_can_change<Ring>) KVILT_TRY(MemberChanges<Ring>(*cluster).change_replication_factor());
         if constexpr (!Ring::has_leader)
             if (cluster->opening_.reads_may_miss()) {
-                KVILT_TRY(cluster->repair_all_pairs());
+                KVILT_TRY(cluster->reconcile_for_read_quorum());
                 cluster->opening_.set_all_written();
                 KVILT_TRY(cluster->begin_generation());
             }
@@ -90,8 +89,8 @@ public:
         return cluster;
     }
 
-    // Without close(), this takes no longer than one write to each node. A node that cannot record its end is compared
-    // with the others after the next start.
+    // Without close(), this does at most one write per node, to record the shutdown. A node that cannot record it is
+    // reconciled with the others after the next open.
     ~Cluster() {
         std::list<Supervisor::Impatience> impatience;
         KVILT_TRY_BLOCK {
@@ -108,7 +107,7 @@ public:
         }
     }
 
-    // ---- the Backend, whose requests the store's front coordinates
+    // ---- The Backend interface. The store's own coordinator, called the front, runs these requests.
 
     using ReadPoint = NoReadPoint;
     using PutOptions = RingPutOptions<C>;
@@ -116,7 +115,7 @@ public:
     using WriteResult = Result<WriteSummary>;
     using ScanCursor = ClusterScan<Ring>;
     using ShardCursor = ScanCursor;
-    // The nodes share no order of commits, so the ring has no snapshots although its memtables do.
+    // There is no global commit order, so the ring has no snapshots even though its memtables do.
     static constexpr Capabilities provides = (P::MemTable::provides - Capabilities{Capability::snapshots}) |
                                              P::LogKind::provides | P::Table::provides | Ring::Partition::provides |
                                              Ring::Replication::provides | C::provides |
@@ -151,7 +150,7 @@ public:
     Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         return read_siblings(key, at, use, [](const ReadSummary&) {});
     }
-    // Also calls see(const ReadSummary&).
+    // Also reports the read's summary by calling see(const ReadSummary&).
     template <class Use, class See>
     Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use, See see) const {
         std::string context;
@@ -163,8 +162,8 @@ public:
         }));
         return context;
     }
-    // For the catalogue, whose siblings the policy's merge function must not see. Returns the context, if a write
-    // needs one.
+    // Reads the catalogue, whose siblings must not be passed to the user's merge function. Returns the causal context
+    // if the conflict policy needs one for writing.
     Result<std::string> read_unmerged(Bytes key, std::vector<std::string>& values) const {
         std::string context;
         KVILT_TRY(read(key, ConsistencyLevel::standard, front(), [&](const std::optional<Cell>& cell, const auto&) {
@@ -186,7 +185,7 @@ public:
     ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
         return ScanCursor(*front_, nodes_, std::move(range), at.level, keys);
     }
-    // Shards may split at any time, so a scan of all keys needs cursor().
+    // Shards can split at any time, so use cursor() rather than shard cursors to scan all keys.
     std::size_t shard_count() const {
         const typename Gate::Pass pass(nodes_.gate());
         return placement().shards();
@@ -200,9 +199,9 @@ public:
     }
 
     std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
-    Result<void> check_may_close() const { return {}; } // a ring calls back after it has left its engines
+    Result<void> check_may_close() const { return {}; } // callbacks never run inside an engine
 
-    // ---- requests that the front or a node coordinates
+    // ---- Requests, coordinated by the front or by the node `via`
 
     template <class See = IgnoredCell> // called with the written cell
     Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options, NodeId via, See see = {}) {
@@ -223,7 +222,7 @@ public:
             }
         return replicate(request, via, see);
     }
-    // Like write(), but takes the context as the conflict policy has made it.
+    // Like write(), but takes the conflict policy's raw context, which is not bound to a key.
     template <class See = IgnoredCell>
     Result<WriteSummary> replicate(const WriteRequest& request, NodeId via, See see = {}) {
         KVILT_TRY(check_sizes(request.key.size(), request.value.size()));
@@ -257,7 +256,8 @@ public:
         return written;
     }
 
-    // If the policy keeps siblings, an erase without a context first reads the key and erases what it finds.
+    // If the policy keeps siblings, an erase without a context first reads the key, and erases the siblings that it
+    // saw.
     Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options, NodeId via) {
         upkeep_.has_tombstones.store(true, std::memory_order_relaxed);
         if constexpr (!C::total_order) {
@@ -272,8 +272,8 @@ public:
         return write({key, Kind::tombstone, {}, options.context, options.level, options.sync}, via);
     }
 
-    // Calls use(const std::optional<Cell>&, const ReadSummary&) when enough replicas have answered. If `use` returns a
-    // Result, that is the result of the read. It must not be Errc::unavailable, which would repeat the read.
+    // Calls use(const std::optional<Cell>&, const ReadSummary&) once a quorum has replied. If `use` returns a Result,
+    // that becomes the result of the read. It must not be Errc::unavailable, which would cause a retry.
     template <class Use, class Used = std::invoke_result_t<Use&, const std::optional<Cell>&, const ReadSummary&>,
               class Returned = std::conditional_t<std::is_void_v<Used>, Result<void>, Used>>
     Returned read(Bytes key, ConsistencyLevel level, NodeId via, Use use) const {
@@ -296,7 +296,7 @@ public:
         });
     }
 
-    // ---- calls on the engines of all running nodes. Each continues after an error and returns the first one.
+    // ---- Calls on the engines of all running nodes. Each continues after an error and returns the first one.
 
     Result<void> sync() {
         return each_engine([](auto& engine) -> Result<void> {
@@ -317,7 +317,7 @@ public:
     Result<void> compact() {
         return each_engine([](auto& engine) { return engine.compact(); });
     }
-    // Also lets nodes that have failed during a change of the members take part again.
+    // Also brings back nodes that missed a membership change because they could not write.
     Result<void> resume() {
         KVILT_TRY(each_engine([](auto& engine) -> Result<void> {
             if constexpr (P::on_disk)
@@ -359,7 +359,7 @@ public:
         nodes_.drain();
         scheduler_->stop();
         const auto reserve = opening_.use_reserve();
-        (void)begin_generation(); // if it fails on a node, closing that node reports the error
+        (void)begin_generation(); // on failure, closing the affected node reports the error
         std::vector<std::unique_ptr<Node>> members;
         for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node)
             members.push_back(node_slot(NodeId{node}).detach());
@@ -374,7 +374,7 @@ public:
         return {};
     }
 
-    // ---- for the operator: see ClusterAdmin
+    // ---- Access for ClusterAdmin and RepairScheduler
 
     RingNodes<Ring>& nodes() noexcept { return nodes_; }
     const typename Ring::Placement& placement() const noexcept { return nodes_.placement(); }
@@ -397,7 +397,7 @@ public:
 
     RepairScheduler<Ring>& scheduler() noexcept { return *scheduler_; }
 
-    // ---- slow and hung disks
+    // ---- Slow and hung disks
 
     bool is_congested(NodeId node) const {
         if (nodes_.supervisor() == nullptr) return false;
@@ -448,7 +448,7 @@ public:
         return {};
     }
 
-    // Whether a node that is down could be started.
+    // Checks whether a node that is down could be started, without starting it.
     Result<void> check_startable(NodeId node) const {
         if constexpr (P::on_disk) {
             KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, false));
@@ -456,17 +456,17 @@ public:
         }
         return failure(Errc::not_found, "open node", "the node kept its data only in memory");
     }
-    // Opens a node with the data on its disk. Errc::not_found or corruption: it must be rebuilt.
+    // Opens a node from its files. Errc::not_found or Errc::corruption: the node must be rebuilt.
     Result<std::unique_ptr<Node>> open_existing(NodeId node) {
         KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, false));
         if constexpr (P::on_disk) {
             KVILT_TRY(opening_.admit(node, *engine));
             KVILT_TRY(opening_.ring_identity().advance_generation(node, *engine));
         }
-        if constexpr (members_can_change<Ring>) KVILT_TRY(follow_members_of(*engine));
+        if constexpr (members_can_change<Ring>) KVILT_TRY(adopt_newer_members(*engine));
         return open_member(node, std::move(engine));
     }
-    // Opens a node with a new, empty engine, where there must be no old one.
+    // Opens a node with a new, empty engine. Its directory must not contain an engine.
     Result<std::unique_ptr<Node>> create_empty(NodeId node) {
         KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, true));
         return open_member(node, std::move(engine));
@@ -476,8 +476,8 @@ public:
         return member.metadata().set_complete();
     }
 
-    // Begins a generation of every running node, or of `one`, and tells all nodes: see RingIdentity. Continues after an
-    // error and returns the first one.
+    // Starts a new generation on every running node, or only on `one`, and announces it; see RingIdentity. Continues
+    // after an error and returns the first one.
     Result<void> begin_generation(NodeId one = no_node) {
         if constexpr (P::on_disk) {
             RingIdentity& identity = opening_.ring_identity();
@@ -503,7 +503,7 @@ public:
         }
         return share_generations();
     }
-    // Tells every running node the current generations.
+    // Stores the current generations on every running node.
     Result<void> share_generations() {
         if constexpr (P::on_disk)
             return nodes_.each(
@@ -515,27 +515,27 @@ public:
     // Removes all files of a node, which must be down.
     Result<void> remove_files(NodeId node) { return opening_.remove_files(node); }
 
-    // ---- repair
+    // ---- Tombstone purge
 
-    // Removes tombstones and prunes stamps that are the same on all replicas, and returns for how many keys. Adds the
-    // size of all messages to `bytes`. Errc::unavailable if a node is down or stores hints. The caller must hold
-    // operator_mutex().
+    // Removes tombstones and prunes vector clocks that are identical on all replicas, and returns the number of keys
+    // affected. Adds its network traffic to `bytes`. Errc::unavailable: a node is down or has undelivered hints.
+    // Requires operator_mutex().
     Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0}) {
         KVILT_TRY(check_none_congested());
-        std::uint64_t entered = front_->fence_epoch(); // the least fence epoch of all nodes
+        std::uint64_t lowest_epoch = front_->fence_epoch(); // the lowest fence epoch of any node
         for (std::uint32_t node = 0; node < placement().nodes(); ++node) {
             bool ready = !known(NodeId{node});
             node_slot(NodeId{node}).with([&](auto& member) {
                 ready = member.hints().count() == 0;
-                entered = std::min(entered, member.metadata().fence_epoch());
-                front_->learn_fence_epoch(member.metadata().fence_epoch()); // the next one is new
+                lowest_epoch = std::min(lowest_epoch, member.metadata().fence_epoch());
+                front_->learn_fence_epoch(member.metadata().fence_epoch()); // so that the purge picks an unused epoch
             });
             if (!ready) return failure(Errc::unavailable, "purge", "a node is down or has undelivered hints");
         }
-        KVILT_TRY(begin_generation()); // so that an older backup of a node is recognised: it has the purged keys
-        std::optional<typename Gate::Closed> closed; // no request may run into the fence
+        KVILT_TRY(begin_generation()); // an older backup would resurrect purged keys, so it must be detectable
+        std::optional<typename Gate::Closed> closed; // the fence would fail requests in flight
         const auto hold_requests = [&](bool hold) { hold ? void(closed.emplace(nodes_.gate())) : closed.reset(); };
-        typename Ring::Purge operation(*front_, begin, end, hold_requests, entered);
+        typename Ring::Purge operation(*front_, begin, end, hold_requests, lowest_epoch);
         upkeep_.has_tombstones.store(false);
         const Result<void> purged = operation.run();
         closed.reset();
@@ -545,9 +545,10 @@ public:
         return operation.purged_keys();
     }
 
-    // ---- membership changes
+    // ---- Membership changes
 
-    // Whether a change of the members has yet to end. In a ring with leaders no shard moves between two batches.
+    // Returns true while a membership change is unfinished. With leaders, no shard is marked as moving between batches,
+    // so the remaining moves must be counted.
     bool members_are_changing() const {
         if constexpr (Ring::has_leader && Ring::has_member_table)
             if (placement().members_version() != 0 && !placement().is_moving())
@@ -574,8 +575,7 @@ public:
         return changed;
     }
 
-    // Lets nodes receive the shards that are moving to them, one after the other. Calls see(const Operation&, moves)
-    // after each.
+    // Has each node in turn copy the shards that are moving to it. Calls see(const Operation&, moves) after each node.
     template <class See>
     Result<void> receive_shards(See see) {
         return nodes_.each([&](NodeId, auto& member) -> Result<void> {
@@ -589,8 +589,7 @@ public:
         });
     }
 
-    // Like receive_shards(), but in a ring with leaders it also commits the moves. Until then the receivers do not
-    // vote.
+    // Like receive_shards(), but in a ring with leaders it also commits the moves. A new replica votes only after that.
     template <class See>
     Result<void> complete_moves(See see) {
         KVILT_TRY(receive_shards(see));
@@ -599,8 +598,8 @@ public:
         return {};
     }
 
-    // After a change of the members that has reached only some nodes, the others refuse all requests, because these
-    // name the new table. This lets all running nodes but `except` record it. The gate must be closed.
+    // Stores the current member table on all running nodes other than `except`. A node that has missed a change rejects
+    // all requests until then, because they carry the new version. The gate must be closed.
     Result<void> catch_up_with_members(NodeId except = no_node) {
         Result<void> first;
         for (std::uint32_t node = 0; node < placement().nodes(); ++node)
@@ -611,8 +610,7 @@ public:
         return first;
     }
 
-    // Like catch_up_with_members(), for a ring in use, where a node may have missed a change because it accepted no
-    // writes.
+    // Like catch_up_with_members(), but takes the lock and closes the gate, and only if a node is behind.
     Result<void> catch_up_if_behind() {
         const std::lock_guard lock(operator_mutex_);
         bool behind = false;
@@ -657,7 +655,7 @@ private:
         return all;
     }
 
-    Result<void> begin() {
+    Result<void> start_nodes() {
         std::uint64_t time = 0;
         std::uint64_t fence_epoch = placement().members_version();
         std::vector<std::unique_ptr<Engine>> engines = opening_.take_engines();
@@ -674,8 +672,8 @@ private:
             fence_epoch = std::max(fence_epoch, fenced);
         }
         stamp_clock_ = std::make_unique<typename Ring::StampClock>(ClockOf<C>::options(options_.conflict), time);
-        const auto life = static_cast<std::uint32_t>(environment_.random->next() >> 33);
-        front_.emplace(front(), life, nodes_.placement(), nodes_.network(), *environment_.clock, *stamp_clock_,
+        const auto incarnation = static_cast<std::uint32_t>(environment_.random->next() >> 33);
+        front_.emplace(front(), incarnation, nodes_.placement(), nodes_.network(), *environment_.clock, *stamp_clock_,
                        options_.replication);
         front_->learn_fence_epoch(fence_epoch);
         front_->set_failure_detector(&nodes_);
@@ -686,8 +684,7 @@ private:
         return start_all(std::move(engines));
     }
 
-    // Starts the nodes whose engines are open. Whatever they write about their new run becomes durable with one sync
-    // for each node.
+    // Starts the nodes whose engines are open, with a single sync per node for all startup metadata.
     Result<void> start_all(std::vector<std::unique_ptr<Engine>> engines) {
         std::vector<std::unique_ptr<Node>> members(engines.size());
         std::vector<Result<void>> started(engines.size());
@@ -720,7 +717,7 @@ private:
         return any ? Result<void>{} : first;
     }
 
-    // The node may have missed a fence while it was down.
+    // Also moves the node to the current fence epoch, in case it missed a fence while it was down.
     Result<std::unique_ptr<Node>> open_member(NodeId node, std::unique_ptr<Engine> engine) {
         KVILT_TRY_ASSIGN(member, prepare_member(node, std::move(engine)));
         KVILT_TRY(member->metadata().make_durable());
@@ -734,8 +731,8 @@ private:
         return member;
     }
 
-    // Runs on opening if the previous program wrote to fewer replicas than reads now rely on.
-    Result<void> repair_all_pairs() {
+    // Runs during open() if existing data was written to fewer replicas than the current read quorum relies on.
+    Result<void> reconcile_for_read_quorum() {
         const Result<void> repaired = scheduler_->repairer().reconcile_members();
         if (repaired) return {};
         return failure(Errc::unavailable, "open store",
@@ -745,8 +742,7 @@ private:
                            "): open the store with its previous policies and repair or rebuild the nodes first");
     }
 
-    // Delivers hints that were stored before the ring was opened, and prunes long stamps. repair() does later what
-    // fails here.
+    // Delivers the hints left by the previous run, and prunes long vector clocks. Failures are left to the next repair.
     void deliver_hints_after_opening() {
         bool must_prune = false;
         for (std::uint32_t node = 0; node < placement().nodes(); ++node)
@@ -756,9 +752,10 @@ private:
         if (must_prune && placement().copies() == Ring::Replication::replication_factor) (void)purge(bytes);
     }
 
-    // Call it before a node starts with this engine. A change may have reached only that node: then the others follow
-    // it, except those that cannot write now. If the table is that of another ring, the node refuses to start.
-    Result<void> follow_members_of(Engine& engine) {
+    // Call this before starting a node with `engine`. If an interrupted change reached only that node, the other nodes
+    // adopt its newer member table, unless they cannot write. A table from another ring is ignored here, and makes the
+    // node refuse to start.
+    Result<void> adopt_newer_members(Engine& engine) {
         KVILT_TRY_ASSIGN(table, read_member_table(NodeMetadata<P>(engine)));
         if (!table || table->version <= placement().members_version() || !placement().accepts(*table)) return {};
         const typename Gate::Closed closed(nodes_.gate());
@@ -769,11 +766,12 @@ private:
         return {};
     }
 
-    // For writes that have met a long stamp. Only one in 1,024 prunes, because the stamp may have to stay long.
+    // Called by writes that produce a long vector clock. Only one call in 1,024 runs a purge, because the clock may be
+    // impossible to shorten.
     [[gnu::noinline]] bool prune() {
         if (prunings_.fetch_add(1) % 1'024 != 0) return false;
         const std::unique_lock lock(operator_mutex_, std::try_to_lock);
-        if (!lock) return false; // the operator may wait until this thread has left a node
+        if (!lock) return false; // the lock's holder may be waiting for this thread to leave a node
         std::uint64_t bytes = 0;
         return purge(bytes).has_value();
     }
@@ -785,7 +783,7 @@ private:
         return must_prune;
     }
 
-    // act(Coordinator&) -> Result
+    // Calls act(Coordinator&) with the coordinator of `via`, and returns its Result.
     template <class Act>
     std::invoke_result_t<Act&, Coordinator&> coordinate(NodeId via, Act act) const {
         if (via == front()) return act(*front_);
@@ -799,8 +797,7 @@ private:
         const typename Gate::Pass pass(nodes_.gate());
         return known(node) ? &node_slot(node) : nullptr;
     }
-    // The same for requests of clients. If too few nodes answer because some still receive the shard, it waits for
-    // them.
+    // Like coordinate(), but if the quorum fails because replicas are still receiving the shard, waits and retries.
     template <class Act>
     std::invoke_result_t<Act&, Coordinator&> request_through(NodeId via, Act act) const {
         for (typename Gate::Attempts attempts(nodes_.gate());;) {
@@ -819,8 +816,8 @@ private:
     Environment environment_;
     mutable TtlState<typename P::Threads> ttl_state_{};
     RingNodes<Ring> nodes_;
-    // One clock for all coordinators. They share a wall clock, so none of them refuses another's stamps for being
-    // ahead.
+    // Shared by all coordinators. They also share a wall clock, so none rejects another's timestamps as being in the
+    // future.
     std::unique_ptr<typename Ring::StampClock> stamp_clock_{};
     mutable std::optional<Coordinator> front_{};
     mutable NodeOpener<Ring> opening_; // holds the lock of the store's directory

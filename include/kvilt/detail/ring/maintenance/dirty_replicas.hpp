@@ -1,4 +1,4 @@
-// Remembers which replicas may differ, from the beginning of a comparison until it has succeeded.
+// Tracks which replicas may have missed writes, from the start of an anti-entropy pass until it succeeds.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -9,66 +9,69 @@
 
 namespace kvilt::cluster {
 
-// A node that is down need not be compared now: it is in doubt itself when it starts.
+// Takes a snapshot of each node's event counters, so that a write missed during the pass leaves its node dirty. Nodes
+// that are down are ignored, because restarting marks them dirty anyway.
 template <class Cluster>
 class DirtyReplicas {
 public:
     explicit DirtyReplicas(Cluster& cluster) : cluster_(cluster) {
         for (std::uint32_t node = 0; node < cluster.placement().nodes(); ++node) {
-            Known& known = known_.emplace_back(Known{.doubts = cluster.node_slot(NodeId{node}).record().doubts});
+            Counters& counters =
+                at_start_.emplace_back(Counters{.doubts = cluster.node_slot(NodeId{node}).record().doubts});
             cluster.node_slot(NodeId{node}).with([&](auto& member) {
-                known.refusals = member.hints().dropped();
-                known.failed_writes = member.failed_writes();
+                counters.dropped_hints = member.hints().dropped();
+                counters.failed_writes = member.failed_writes();
             });
         }
     }
 
-    // Whether the node may differ from the others, and a comparison now would settle that.
+    // Returns true if the node may differ from the other replicas, and a pass could fix that now.
     bool is_dirty(NodeId node) const {
         const NodeRecord record = cluster_.node_slot(node).record();
-        const Known& known = known_[node.number];
-        return can_settle(node) &&
-               (known.doubts != record.settled_doubts || known.failed_writes != record.settled_failed_writes);
+        const Counters& counters = at_start_[node.number];
+        return reaches_all_peers(node) &&
+               (counters.doubts != record.settled_doubts || counters.failed_writes != record.settled_failed_writes);
     }
-    // Whether any node may lack writes that another one had no room for, and a comparison now would settle that.
+    // Returns true if a node has dropped hints for lack of space, and a pass could fix that now. The targets of those
+    // hints are unknown, so every node must be running and connected.
     bool has_dropped_hints() const {
         bool any = false;
-        for (std::uint32_t node = 0; node < known_.size(); ++node) {
-            if (!cluster_.known(NodeId{node})) continue; // it has left
-            if (!can_settle(NodeId{node})) return false;
-            any = any || known_[node].refusals != cluster_.node_slot(NodeId{node}).record().settled_refusals;
+        for (std::uint32_t node = 0; node < at_start_.size(); ++node) {
+            if (!cluster_.known(NodeId{node})) continue; // the node has left the ring
+            if (!reaches_all_peers(NodeId{node})) return false;
+            any = any || at_start_[node].dropped_hints != cluster_.node_slot(NodeId{node}).record().settled_refusals;
         }
         return any;
     }
 
-    // Call it when every two nodes that are running and connected have been compared.
+    // Call this once every pair of running, connected nodes has been reconciled.
     void mark_clean() {
-        const bool refusals = has_dropped_hints();
-        for (std::uint32_t node = 0; node < known_.size(); ++node)
-            if (can_settle(NodeId{node}))
+        const bool dropped_hints = has_dropped_hints();
+        for (std::uint32_t node = 0; node < at_start_.size(); ++node)
+            if (reaches_all_peers(NodeId{node}))
                 cluster_.node_slot(NodeId{node}).change_record([&](auto& record) {
-                    record.settled_doubts = known_[node].doubts;
-                    record.settled_failed_writes = known_[node].failed_writes;
-                    if (refusals) record.settled_refusals = known_[node].refusals;
+                    record.settled_doubts = at_start_[node].doubts;
+                    record.settled_failed_writes = at_start_[node].failed_writes;
+                    if (dropped_hints) record.settled_refusals = at_start_[node].dropped_hints;
                 });
     }
 
 private:
-    struct Known {
+    struct Counters {
         std::uint64_t doubts = 0;
-        std::uint64_t refusals = 0; // hints that the node had refused
+        std::uint64_t dropped_hints = 0;
         std::uint64_t failed_writes = 0;
     };
 
-    bool can_settle(NodeId node) const {
+    bool reaches_all_peers(NodeId node) const {
         if (!cluster_.node_slot(node).is_running()) return false;
-        for (std::uint32_t other = 0; cluster_.network().any_cut() && other < known_.size(); ++other)
+        for (std::uint32_t other = 0; cluster_.network().any_cut() && other < at_start_.size(); ++other)
             if (cluster_.known(NodeId{other}) && !cluster_.network().connected(node, NodeId{other})) return false;
         return true;
     }
 
     Cluster& cluster_;
-    std::vector<Known> known_{};
+    std::vector<Counters> at_start_{};
 };
 
 } // namespace kvilt::cluster

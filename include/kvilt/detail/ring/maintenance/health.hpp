@@ -1,4 +1,4 @@
-// Tells the operator of a ring what is wrong, in one sentence for each problem.
+// Implements ClusterAdmin::health(), which describes each problem of a ring and its remedy.
 // docs/policies/replication.md
 #pragma once
 
@@ -17,7 +17,7 @@
 
 namespace kvilt::cluster {
 
-// Reads only what is known: it compares no data and opens no file.
+// Uses only in-memory state, so it is cheap to poll and never waits for a disk.
 template <class Cluster>
 class HealthCheck {
 public:
@@ -114,7 +114,7 @@ private:
         if (record.down_reason && lost(*record.down_reason)) {
             add(ProblemKind::node_lost, node,
                 name_of(node) + " has lost its data and has been down" + since + " (" + record.down_reason->reason() +
-                    "): " + shards_of(node) + why_not_mended(record));
+                    "): " + describe_shards(node) + describe_failed_recovery(record));
         } else if (record.stalled && !record.stopped) {
             add(ProblemKind::node_slow, node,
                 name_of(node) + " has been down" + since + " because its disk (" + record.directory +
@@ -135,8 +135,8 @@ private:
                     " is down: they take up space until it is started or rebuilt");
     }
 
-    // If maintain() has tried in vain to rebuild the node.
-    static std::string why_not_mended(const NodeRecord& record) {
+    // Returns a suffix that explains why maintain() failed to rebuild the node, or nothing if that adds no information.
+    static std::string describe_failed_recovery(const NodeRecord& record) {
         if (!record.why_not_mended || record.why_not_mended->reason() == record.down_reason->reason()) return {};
         return "; maintain() tried and failed: " + record.why_not_mended->reason();
     }
@@ -145,8 +145,8 @@ private:
         "; if its disk has failed, mount a replacement at the same path and rebuild() the node";
     static bool lost(const Error& why) { return why == Errc::not_found || why == Errc::corruption; }
 
-    // How many shards of a lost node have fewer replicas, or none, and what to do about it.
-    std::string shards_of(NodeId node) const {
+    // Describes how many shards of a lost node are under-replicated or have no running replica, and the remedy.
+    std::string describe_shards(NodeId node) const {
         const auto& placement = cluster_.placement();
         std::uint64_t all = 0, none = 0;
         for (ShardId shard = 0; shard < placement.shards(); ++shard) {

@@ -1,4 +1,4 @@
-// Lets nodes join and leave a ring that is in use, and moves their shards.
+// Online membership changes: adds and removes nodes, and rebalances their shards.
 // docs/policies/replication.md
 #pragma once
 
@@ -16,8 +16,8 @@
 
 namespace kvilt::cluster {
 
-// Drives MemberTableOperation in one process. No request fails meanwhile: those that come during a fence wait for its
-// end, and reads that need a replica whose shard is still arriving wait for that.
+// Drives MemberTableOperation for a ring in one process. Client requests do not fail during a change: they wait at the
+// gate while a fence is in progress, and a read that needs a replica waits until its shard has arrived.
 template <class Ring>
 class MemberChanges {
 public:
@@ -40,9 +40,9 @@ public:
         const Lock lock(cluster_);
         if (!placement().is_member(node)) {
             stop(node);
-            (void)cluster_.remove_files(node); // if it fails, they are removed when another node joins
+            (void)cluster_.remove_files(node); // on failure, the next join removes them
         }
-        (void)cluster_.share_generations(); // so that an old backup of the node is recognised
+        (void)cluster_.share_generations(); // lets the ring detect a stale backup of the node
         return joined;
     }
 
@@ -68,8 +68,8 @@ public:
         return run(std::move(change), progress);
     }
 
-    // The rescued data is with the other nodes when the table changes. If the program ends afterwards, the node is
-    // down and must be rebuilt in the new directory.
+    // The salvaged data reaches the other nodes before the member table changes. If the process exits after that
+    // change, the node stays down until it is rebuilt in the new directory.
     Result<RebuildReport> replace(NodeId node, NodeSpec spec) {
         KVILT_TRY(check_member(node));
         KVILT_TRY(check_capacity(spec.capacity));
@@ -79,7 +79,7 @@ public:
         if (cluster_.opener().is_in(node, spec))
             return failure(Errc::invalid_argument, "replace node",
                            name_of(node) + " is already in this directory: use rebuild(), or choose another directory");
-        KVILT_TRY(cluster_.opener().check_directory(node, spec, placement())); // while the node still runs
+        KVILT_TRY(cluster_.opener().check_directory(node, spec, placement())); // before the node is stopped
         Rebuild<Ring> rebuild(cluster_, AcceptedLoss::some_writes);
         const auto change_directory = [&](const std::vector<NodeId>& lost) -> Result<void> {
             MemberChange change{MemberChange::Kind::replace, node, spec};
@@ -104,7 +104,7 @@ public:
         return run({MemberChange::Kind::specify, node, std::move(spec)}, progress);
     }
 
-    // Lets a shard begin with each of the keys: keys of the store, or the parts of rows' keys that place them.
+    // Starts a new shard at each key. For a table row, the key is the part that determines its placement.
     Result<MoveReport> split(std::vector<std::string> keys, const MoveProgress& progress) {
         for (const std::string& key : keys)
             if (key.empty() || key.size() > key_bytes_max)
@@ -113,35 +113,37 @@ public:
         return run({.kind = MemberChange::Kind::split, .keys = std::move(keys)}, progress);
     }
 
-    // Moves replicas one after the other, and then as many as it takes until each node has its share again.
+    // Performs the given moves in order, and then rebalances until every node has its share again.
     Result<MoveReport> move(std::vector<ShardMove> moves, const MoveProgress& progress) {
         return run({.kind = MemberChange::Kind::move, .moves = std::move(moves)}, progress);
     }
 
-    Result<MoveReport> go_on(const MoveProgress& progress) {
+    Result<MoveReport> continue_moves(const MoveProgress& progress) {
         return placement().members_version() == 0 ? MoveReport() : run({}, progress);
     }
 
-    // Moves the next shards for maintenance, which holds members_mutex, and begins the change if there is one.
+    // Starts `change`, if any, and moves one batch of shards. Called by RepairScheduler, which holds members_mutex.
     Result<void> move_next(MoveReport& report, MemberChange change = {}) {
         const std::lock_guard lock(cluster_.operator_mutex());
         bool settled = false;
-        KVILT_TRY(move_some(change, settled, report));
-        remove_gone();
+        KVILT_TRY(move_batch(change, settled, report));
+        remove_departed();
         return {};
     }
 
-    // Gives each key as many replicas as this program wants, in a ring that was opened and that nobody uses yet. First
-    // all replicas become equal, because R nodes of the new number need not meet W nodes of the former one. It returns
-    // when enough replicas can answer; go_on() copies the others.
-    Result<void> change_copies() {
-        const std::size_t former = placement().copies();
-        const auto changed = former == copies ? finish_changing_copies() : try_to_change_copies();
+    // Changes the stored replication factor to the one in the ring's policy. Runs while the ring is being opened. All
+    // replicas are reconciled first, because a read quorum under the new factor need not overlap a write quorum under
+    // the previous one. Returns as soon as every shard can serve requests; continue_moves() creates the remaining
+    // replicas.
+    Result<void> change_replication_factor() {
+        const std::size_t previous = placement().copies();
+        if (previous == copies) (void)move_until_usable({}); // resumes after a crash; health() reports any failure
+        const auto changed = previous == copies ? Result<void>() : begin_replication_change();
         if (changed) return {};
         return failure(changed.error().code, "open store",
-                       "cannot change the replication factor from " + std::to_string(former) + " to " +
+                       "cannot change the replication factor from " + std::to_string(previous) + " to " +
                            std::to_string(copies) + ", because " + changed.error().reason() +
-                           ": open the store with Quorum<" + std::to_string(former) + ", ...> to do that");
+                           ": open the store with Quorum<" + std::to_string(previous) + ", ...> to do that");
     }
 
 private:
@@ -156,11 +158,11 @@ private:
         std::lock_guard<typename Ring::Threads::Mutex> maintenance, others;
         engine::ReserveAccess reserve;
     };
-    struct UnderWay { // maintenance moves no shards meanwhile
-        explicit UnderWay(Cluster<Ring>& cluster) : changes(cluster.upkeep().changes) { changes.fetch_add(1); }
-        UnderWay(const UnderWay&) = delete;
-        UnderWay& operator=(const UnderWay&) = delete;
-        ~UnderWay() { changes.fetch_sub(1); }
+    struct ActiveChange { // keeps maintenance from moving shards concurrently
+        explicit ActiveChange(Cluster<Ring>& cluster) : changes(cluster.upkeep().changes) { changes.fetch_add(1); }
+        ActiveChange(const ActiveChange&) = delete;
+        ActiveChange& operator=(const ActiveChange&) = delete;
+        ~ActiveChange() { changes.fetch_sub(1); }
         typename Ring::Threads::template Atomic<std::uint32_t>& changes;
     };
 
@@ -169,7 +171,7 @@ private:
     std::uint32_t front() const noexcept { return cluster_.front().number; }
     static std::string name_of(NodeId node) { return "node " + std::to_string(node.number); }
 
-    // ---- what can be refused before anything changes
+    // ---- Validation
 
     Result<void> check_member(NodeId node) const {
         if (cluster_.known(node)) return {};
@@ -179,7 +181,7 @@ private:
         if (capacity >= 1e-9 && capacity <= 1e9) return {};
         return failure(Errc::invalid_argument, "set capacity", "the capacity must be between 1e-9 and 1e9");
     }
-    // All nodes but `dead` must be running, because each must learn the new table.
+    // Every node except `dead` must be running, because each has to store the new member table.
     Result<void> check_running(NodeId dead) const {
         for (std::uint32_t number = 0; number < placement().nodes(); ++number)
             if (const NodeId node{number};
@@ -190,7 +192,7 @@ private:
                         " is down: start() it first, or, if it is lost, replace(), rebuild() or remove() it");
         return cluster_.check_none_congested();
     }
-    // Call it with the lock under which the node is removed: maintenance starts nodes that have crashed.
+    // Call this under the same lock as the removal itself, or maintenance could restart the node in between.
     Result<void> check_removable(NodeId dead) const {
         if (cluster_.node_slot(dead).is_running())
             return failure(Errc::invalid_argument, "remove node",
@@ -230,7 +232,7 @@ private:
         return lost;
     }
 
-    // ---- nodes that begin and end
+    // ---- Starting and stopping nodes
 
     Result<void> start_empty(NodeId node, const NodeSpec& spec) {
         {
@@ -251,47 +253,42 @@ private:
     void stop(NodeId node) {
         if (auto member = cluster_.node_slot(node).detach()) (void)member->close();
     }
-    // A node that has left holds nothing any more.
-    void remove_gone() {
+    // Stops the nodes that have finished leaving, and deletes their files.
+    void remove_departed() {
         const MemberTable table = placement().members();
         for (std::uint32_t number = 0; number < table.members.size(); ++number)
             if (table.members[number].state == MemberState::gone && cluster_.node_slot(NodeId{number}).is_running()) {
                 stop(NodeId{number});
-                (void)cluster_.opener().remove_files(NodeId{number}, table); // if it fails, nobody reads what remains
+                (void)cluster_.opener().remove_files(NodeId{number}, table); // leftover files are never read
             }
     }
 
-    // ---- another number of replicas
+    // ---- Changing the replication factor
 
-    Result<void> try_to_change_copies() {
+    Result<void> begin_replication_change() {
         const NodeId fresh{static_cast<std::uint32_t>(std::max<std::size_t>(placement().nodes(), front() + 1))};
         MemberChange change{.kind = MemberChange::Kind::copies, .node = fresh, .copies = copies};
         MemberTable table = placement().members();
-        KVILT_TRY(apply(change, table)); // whether there are enough nodes
+        KVILT_TRY(apply(change, table)); // checks that there are enough nodes
         KVILT_TRY(check_running(no_node));
         KVILT_TRY(repairer().reconcile_members());
         auto& identity = cluster_.opener().ring_identity();
-        identity.set_written(std::max(copies, placement().copies())); // until the change is complete, nobody writes
-        KVILT_TRY(cluster_.begin_generation()); // which makes durable what the nodes have exchanged
+        identity.set_written(std::max(copies, placement().copies())); // no client writes until the change completes
+        KVILT_TRY(cluster_.begin_generation());                       // also syncs the reconciled data
         cluster_.nodes().grow(table.members.size());
         KVILT_TRY(move_until_usable(change));
         identity.set_copies(copies);
         cluster_.opener().set_all_written();
         return cluster_.begin_generation();
     }
-    // After a crash. If a node is down, health() says what is missing.
-    Result<void> finish_changing_copies() {
-        (void)move_until_usable({});
-        return {};
-    }
     Result<void> move_until_usable(MemberChange change) {
         MoveReport report;
-        for (bool settled = false; change.kind != MemberChange::Kind::none || !(settled || can_answer());)
-            KVILT_TRY(move_some(change, settled, report));
+        for (bool settled = false; change.kind != MemberChange::Kind::none || !(settled || has_quorums());)
+            KVILT_TRY(move_batch(change, settled, report));
         return {};
     }
-    // Whether each key has so many replicas with all its data as reads and writes need.
-    bool can_answer() const {
+    // Returns true if every shard has enough complete replicas for the read and write quorums.
+    bool has_quorums() const {
         const auto& options = cluster_.front_coordinator().replication();
         const auto read = Ring::Replication::read_plan(ConsistencyLevel::standard, options);
         const auto write = Ring::Replication::write_plan(ConsistencyLevel::standard, options);
@@ -302,24 +299,24 @@ private:
         return true;
     }
 
-    // ---- moves
+    // ---- Shard moves
 
-    // Moves shards until each node has its share. The operator's other calls may run between two batches. After a batch
-    // it pauses twice as long as the batch has taken, so that requests get most of the machine. But it hurries if a
-    // node is dead, because until then keys have a replica less.
+    // Moves shards in batches until every node has its share. Other admin calls can run between batches. To protect
+    // request latency, it sleeps twice as long as each batch took, except when removing a dead node, whose keys are
+    // under-replicated until the moves finish.
     Result<MoveReport> run(MemberChange change, const MoveProgress& progress) {
         const bool throttled = Ring::Threads::many && change.kind != MemberChange::Kind::remove;
         Clock& clock = *cluster_.upkeep().environment.clock;
         MoveReport report{.node = change.node};
-        const UnderWay under_way(cluster_);
+        const ActiveChange active(cluster_);
         const kvilt::detail::RunningCallback running(&cluster_);
         for (bool settled = false; !settled;) {
             std::uint64_t began_us = 0;
             {
                 const Lock lock(cluster_);
                 began_us = to_us(clock.monotonic_time());
-                KVILT_TRY(move_some(change, settled, report));
-                remove_gone();
+                KVILT_TRY(move_batch(change, settled, report));
+                remove_departed();
                 report.remaining = remaining_moves(placement());
             }
             const std::uint64_t taken_us = to_us(clock.monotonic_time()) - began_us;
@@ -329,30 +326,36 @@ private:
         return report;
     }
 
-    // Requests may wait until this is done. So it stops no node: a thread inside that node might wait, too.
-    Result<void> move_some(MemberChange& change, bool& settled, MoveReport& report) {
+    // Moves one batch. It must not stop a node: requests may be waiting for this batch, and stopping a node waits for
+    // the requests inside it.
+    Result<void> move_batch(MemberChange& change, bool& settled, MoveReport& report) {
         KVILT_TRY(check_running(change.kind == MemberChange::Kind::remove ? change.node : no_node));
         if (change.kind == MemberChange::Kind::remove) KVILT_TRY(check_removable(change.node));
         const typename Gate::Receiving receiving(cluster_.nodes().gate());
-        (void)receive_all(report); // if a source is dead, its removal must go on
+        const auto count = [&report](const auto& operation, std::size_t moves) {
+            report.shards += moves;
+            report.cells += operation.received();
+            report.bytes += operation.bytes();
+        };
+        (void)cluster_.receive_shards(count); // a dead source must not block its own removal
         const Result<void> changed = change_table(change, settled);
-        const Result<void> received = complete_all(report); // also after a failure: some nodes may have changed
+        const Result<void> received = cluster_.complete_moves(count); // a failed change may have reached some nodes
         KVILT_TRY(changed);
         KVILT_TRY(received);
         KVILT_TRY(erase_given_up());
         return deliver_hints_of_leaving();
     }
 
-    // The nodes in `lost` learn the table if they ever start again. No move begins without them.
+    // The nodes in `lost` get the new table if they ever restart. While there are any, no new move starts.
     Result<void> change_table(MemberChange& change, bool& settled, const std::vector<NodeId>& lost = {}) {
         if constexpr (Ring::P::on_disk)
             if (placement().members_version() == 0) {
-                // Earlier versions refuse rings with more generations than first nodes: they do not know the table.
+                // Releases that predate the member table refuse a ring with more generations than initial nodes.
                 cluster_.opener().ring_identity().grow(front() + 1);
                 KVILT_TRY(cluster_.share_generations());
             }
-        const std::size_t moves_max = lost.empty() ? shards_at_once() : 0;
-        if constexpr (Ring::P::durable) // what is durable already need not become so while requests wait
+        const std::size_t moves_max = lost.empty() ? shards_per_batch() : 0;
+        if constexpr (Ring::P::durable) // syncing now shortens the sync for which requests have to wait
             (void)cluster_.nodes().each([](NodeId, Node& member) { return member.engine().sync(); });
         KVILT_TRY_ASSIGN(changed, cluster_.change_members(change, moves_max, lost));
         if (changed.applied) change.kind = MemberChange::Kind::none;
@@ -360,26 +363,16 @@ private:
         return {};
     }
 
-    // So many that a batch takes a moment: reads of its shards have one replica less meanwhile.
-    std::size_t shards_at_once() const {
-        constexpr std::uint64_t bytes_at_once = 32 << 20; // of files and memory: of small stores that is 5 MB of data
+    // Keeps batches short, because reads of a moving shard have one replica fewer.
+    std::size_t shards_per_batch() const {
+        constexpr std::uint64_t batch_bytes = 32 << 20; // disk plus memory; about 5 MB of user data in a small store
         const Stats stats = cluster_.stats();
         const std::uint64_t replicas = placement().shards() * copies;
         const std::uint64_t bytes_per_replica = (stats.disk_bytes() + stats.memory_bytes()) / replicas + 1;
-        return std::clamp<std::uint64_t>(bytes_at_once / bytes_per_replica, 1, placement().shards());
+        return std::clamp<std::uint64_t>(batch_bytes / bytes_per_replica, 1, placement().shards());
     }
 
-    Result<void> receive_all(MoveReport& report) { return cluster_.receive_shards(counting_in(report)); }
-    Result<void> complete_all(MoveReport& report) { return cluster_.complete_moves(counting_in(report)); }
-    static auto counting_in(MoveReport& report) {
-        return [&report](const auto& operation, std::size_t moves) {
-            report.shards += moves;
-            report.cells += operation.received();
-            report.bytes += operation.bytes();
-        };
-    }
-
-    // A node that leaves stays until other nodes have what it had stored for them.
+    // A leaving node remains a member until it has delivered all its hints.
     Result<void> deliver_hints_of_leaving() {
         const MemberTable table = placement().members();
         RepairWork work;
@@ -390,7 +383,8 @@ private:
         });
     }
 
-    // A node without room for the tombstones keeps the data until a later change. Nobody reads them.
+    // Deletes the shards that have moved away. A node with no room for the tombstones keeps the data, unread, until a
+    // later change.
     Result<void> erase_given_up() {
         return cluster_.nodes().each([](NodeId, Node& member) {
             auto erased = member.erase_given_up();
@@ -401,7 +395,7 @@ private:
     Cluster<Ring>& cluster_;
 };
 
-// Stands in for MemberChanges after a refusal, so that the compiler has nothing else to say.
+// Replaces MemberChanges after a failed static_assert, so that the compiler reports no follow-up errors.
 struct NoMemberChanges {
     static Result<MoveReport> join(const auto&...) { return MoveReport(); }
     static Result<MoveReport> leave(const auto&...) { return MoveReport(); }
@@ -409,7 +403,7 @@ struct NoMemberChanges {
     static Result<MoveReport> set_capacity(const auto&...) { return MoveReport(); }
     static Result<MoveReport> split(const auto&...) { return MoveReport(); }
     static Result<MoveReport> move(const auto&...) { return MoveReport(); }
-    static Result<MoveReport> go_on(const auto&...) { return MoveReport(); }
+    static Result<MoveReport> continue_moves(const auto&...) { return MoveReport(); }
     static Result<RebuildReport> replace(const auto&...) { return RebuildReport(); }
 };
 

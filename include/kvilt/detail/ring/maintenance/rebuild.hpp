@@ -1,4 +1,4 @@
-// Replaces the engine of a lost or damaged node by a new one, and fills it with the data of the other nodes.
+// Replaces the engine of a lost or damaged node with an empty one, and fills it from the other replicas.
 // docs/policies/replication.md
 #pragma once
 
@@ -17,43 +17,44 @@
 
 namespace kvilt::cluster {
 
-// Which losses the operator accepts besides the disk of the node itself.
+// The data loss that the operator accepts, beyond the disk of the node being rebuilt.
 enum class AcceptedLoss : std::uint8_t {
-    none,        // none: all other nodes must be running
-    some_writes, // other disks may be lost, but each key must have a replica left
-    everything,  // keys without a replica are lost
+    none,        // all other nodes must be running
+    some_writes, // other disks may be lost, but every key must have a surviving replica
+    everything,  // keys with no surviving replica are lost
 };
 
-// Returns the nodes besides `except` that are down and cannot be started. Errc::unavailable if one could be started: it
-// may have data that others lack. The caller must hold the cluster's operator_mutex().
+// Returns the nodes other than `except` that are down and cannot be started. Fails with Errc::unavailable if a node
+// that is down could be started, because it may hold the only copy of a write. Requires operator_mutex().
 template <class Ring>
 Result<std::vector<NodeId>> lost_nodes(Cluster<Ring>& cluster, NodeId except) {
     std::vector<NodeId> lost;
     for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
         const NodeId other{number};
         if (other == except || !cluster.known(other) || cluster.node_slot(other).is_running()) continue;
-        const auto there = cluster.check_startable(other);
-        if (there || there.error() == Errc::locked || there.error() == Errc::incompatible)
+        const auto startable = cluster.check_startable(other);
+        if (startable || startable.error() == Errc::locked || startable.error() == Errc::incompatible)
             return failure(Errc::unavailable, "find lost nodes",
                            "node " + std::to_string(number) + " is down and may hold data that no other node has: " +
-                               (there ? "start it first" : there.error().message()));
+                               (startable ? "start it first" : startable.error().message()));
         lost.push_back(other);
     }
     return lost;
 }
 
-// The caller must hold the cluster's operator_mutex().
+// A rebuild salvages what it can from the old node, deletes its files, fences requests in flight, and then copies the
+// shards into a new engine. The new node stays out of its slot until it is complete. Requires operator_mutex().
 template <class Ring>
 class Rebuild {
 public:
     Rebuild(Cluster<Ring>& cluster, AcceptedLoss accepted) : cluster_(cluster), accepted_(accepted) {}
 
-    // Rebuilds the node in its directory. Errc::unavailable: nothing was changed; first start or rebuild another node.
-    // If the node is down after any other error, it is incomplete: run it again.
+    // Rebuilds the node in place. Errc::unavailable: another node must be started or rebuilt first, and nothing has
+    // changed. If the node is down after any other error, the rebuild is incomplete and must be repeated.
     Result<void> run(NodeId node) { return run(node, nullptr); }
 
-    // With `change_directory` the old files stay, and the node moves to the empty directory that this function
-    // provides. Its argument are the other nodes that are lost.
+    // If `change_directory` is set, the old files are kept, and that function assigns the node a new, empty directory.
+    // It receives the other nodes that are lost.
     Result<void> run(NodeId node, const std::function<Result<void>(const std::vector<NodeId>&)>& change_directory) {
         const auto reserve = cluster_.opener().use_reserve();
         KVILT_TRY(cluster_.check_none_congested(node));
@@ -90,7 +91,7 @@ public:
         return report;
     }
 
-    // For work that follows the rebuild of this node.
+    // Lets follow-up work, such as hint delivery, run at the pace of the rebuild.
     Throttle& throttle() noexcept { return throttle_; }
 
 private:
@@ -139,9 +140,9 @@ private:
         return {};
     }
 
-    // Stops the node and sends what only it has to the other replicas. If they are full and its files stay, it returns
-    // the stopped node, from which the successor must copy instead. After an error a running node runs again, unless
-    // the ring has recorded its new directory.
+    // Stops the node and sends the data that only it has to the other replicas. If they are full and the old files are
+    // being kept, returns the stopped node so that its replacement can copy from it instead. On error, a node that was
+    // running is put back, unless the ring has already recorded its new directory.
     template <class ChangeDirectory>
     Result<std::unique_ptr<Node>> retire_old_node(NodeId node, const ChangeDirectory& change_directory,
                                                   RebuildReport& report) {
@@ -149,7 +150,8 @@ private:
         const bool was_running = node_slot.is_running();
         const std::string directory = node_slot.record().directory;
         KVILT_TRY_ASSIGN(old, take_old_node(node));
-        // In a ring with leaders, what no majority has was never acknowledged, unless other disks are lost.
+        // With leaders there is nothing to salvage: unless other disks are lost, a majority has every acknowledged
+        // write.
         Result<void> done;
         if constexpr (!Ring::has_leader)
             if (old != nullptr) done = rescue(*old, was_running, report);
@@ -162,7 +164,7 @@ private:
         return std::unexpected(std::move(done).error());
     }
 
-    // Lets health() report the node as lost, not merely as down.
+    // Makes health() report the node as lost rather than just down.
     std::unexpected<Error> leave_incomplete(NodeId node, Error why) {
         cluster_.node_slot(node).set_down_reason(
             {Errc::not_found, 0, "rebuild node", "the rebuild did not finish: " + why.message()});
@@ -177,15 +179,15 @@ private:
                            name_of(node) + " is running and may hold data that no other node has: rebuild " +
                                name_of(lost_.front()) + " first");
         if (node_slot.is_running()) return node_slot.detach();
-        auto revived = cluster_.open_existing(node);
+        auto reopened = cluster_.open_existing(node);
         // Files that belong to another node, or that another store has open, are not lost.
-        if (revived || revived.error() == Errc::incompatible || revived.error() == Errc::locked) return revived;
+        if (reopened || reopened.error() == Errc::incompatible || reopened.error() == Errc::locked) return reopened;
         return std::unique_ptr<Node>();
     }
 
     Result<void> fill_new_node(NodeId node, Node* unsaved, RebuildReport& report) {
         KVILT_TRY_ASSIGN(member, cluster_.create_empty(node));
-        // With leaders: from now on the votes that the node has forgotten count for no candidate.
+        // With leaders, this also invalidates the votes that the node cast before it lost its data.
         KVILT_TRY(fence_old_requests(*member));
         if (unsaved != nullptr) KVILT_TRY(copy_to_successor(*unsaved, *member, report));
         KVILT_TRY(gather(*member, report));
@@ -194,7 +196,7 @@ private:
         return {};
     }
 
-    // Copies the cells, and the hints that other nodes had no room for.
+    // Copies the old node's data, and the hints that their targets had no room for.
     Result<void> copy_to_successor(Node& old, Node& successor, RebuildReport& report) {
         ReplicaRescue<Ring> cells(old, successor, throttle_);
         KVILT_TRY(cells.run());
@@ -226,8 +228,8 @@ private:
         return {};
     }
 
-    // In a ring with leaders neither the node nor a receiver could get what a majority of the others has, if each
-    // lacked the other.
+    // With leaders, cancels the pending moves that involve the node. The node and a move's receiver each need a
+    // majority of the other replicas to copy from, so they would wait for each other forever.
     Result<void> undo_moves_of(NodeId node) {
         if constexpr (Ring::has_leader && Ring::has_member_table) {
             const auto& placement = cluster_.placement();
@@ -238,8 +240,8 @@ private:
         return {};
     }
 
-    // Sends only what the other nodes lack, and makes it durable there. Returns false if the node is damaged or another
-    // one does not answer.
+    // Uses anti-entropy to send only the cells that the peers lack, and syncs them there. Returns false if the node is
+    // too damaged for that or a peer does not respond.
     bool send_differences(Node& old, RebuildReport& report) {
         const auto sync_peer = [this](const Comparison& compared) {
             Result<void> sent = compared.result;
@@ -253,14 +255,15 @@ private:
         return sent;
     }
 
-    // Afterwards the acknowledgements of the lost replica count for no write in progress, and the new node has the
-    // latest fence epoch and a clock that is not behind.
+    // Starts a new fence epoch, so that acknowledgements from the lost replica no longer count towards any write in
+    // flight. This also advances the new node's clock past every purged tombstone.
     Result<void> fence_old_requests(Node& member) {
         auto& front = cluster_.front_coordinator();
-        const typename Cluster<Ring>::Gate::Closed closed(cluster_.nodes().gate()); // no request may run into the fence
+        const typename Cluster<Ring>::Gate::Closed closed(
+            cluster_.nodes().gate()); // the fence would fail requests in flight
         FenceOperation<typename Ring::CoordinatorBase> fence(member.coordinator(), lost_);
         const Result<void>& fenced = fence.run();
-        front.learn_fence_epoch(fence.new_fence_epoch()); // even if it has failed, some nodes refuse earlier ones now
+        front.learn_fence_epoch(fence.new_fence_epoch()); // even a failed fence may have reached some nodes
         KVILT_TRY(fenced);
         KVILT_TRY(member.enter_fence_epoch(fence.new_fence_epoch()));
         KVILT_TRY(front.observe(member.coordinator().stamp().time));
@@ -276,7 +279,9 @@ private:
             return gathered;
         } else {
             RepairWork work{.throttle = &throttle_};
-            const auto check = [&](const Comparison& compared) { return gather_despite_error(member, compared, work); };
+            const auto check = [&](const Comparison& compared) {
+                return recover_from_peer_error(member, compared, work);
+            };
             KVILT_TRY(repairer().reconcile_all({.detached = &member}, peer_is_running(), check, work));
             report.cells += work.cells_received;
             report.bytes += work.bytes;
@@ -285,7 +290,7 @@ private:
     }
 
     // A full peer can still send its data. A damaged peer sends what it can read, and must be rebuilt next.
-    Result<void> gather_despite_error(Node& member, const Comparison& compared, RepairWork& work) {
+    Result<void> recover_from_peer_error(Node& member, const Comparison& compared, RepairWork& work) {
         Result<void> result = compared.result;
         const auto is_same_peer = [&](NodeId, NodeId peer) { return peer == compared.peer; };
         if (!result && result.error() == Errc::full)
@@ -302,7 +307,7 @@ private:
     Cluster<Ring>& cluster_;
     AcceptedLoss accepted_;
     Throttle throttle_{};
-    std::vector<NodeId> lost_{}; // other nodes that could not be started at the last rebuild
+    std::vector<NodeId> lost_{}; // the other nodes that could not be started during the last run()
     RebuildReport report_{};
 };
 

@@ -42,7 +42,7 @@ public:
         cluster_.upkeep().closing.store(true);
         worker_.reset();
         healer_.reset();
-        check_.reset();
+        scrubber_.reset();
     }
 
     // ---- Background work
@@ -54,13 +54,13 @@ public:
         return run_tasks(options, [this] { return run_next_task(); });
     }
 
-    // Starts the thread that brings nodes back after a slow or hung disk, whether or not anybody calls maintain().
+    // Starts the thread that restores nodes after a slow or hung disk, even if the application never calls maintain().
     void start_healing() {
         healer_ = cluster_.upkeep().environment.executor->start([this] { heal(); });
         healer_->tick_every(100ms);
     }
 
-    // Replaces an earlier thread. Zero or less: there is none any more.
+    // Replaces the previous schedule. An interval of zero or less stops the thread.
     void run_every(Duration interval, const MaintainOptions& options) {
         const std::lock_guard lock(worker_mutex_);
         worker_.reset();
@@ -169,11 +169,10 @@ private:
                     report.skipped.push_back(node);
             return false;
         };
-        const auto check = [&](const typename ReplicaRepairer<Ring>::Comparison& compared) -> Result<void> {
-            if (compared.result || compared.result.error() != Errc::corruption) return compared.result;
-            for (const NodeId node : {compared.node, compared.peer})
-                KVILT_TRY(rebuild_if_damaged(node, report.rebuilt));
-            const auto is_same_pair = [&](NodeId a, NodeId b) { return a == compared.node && b == compared.peer; };
+        const auto check = [&](const typename ReplicaRepairer<Ring>::Comparison& pair) -> Result<void> {
+            if (pair.result || pair.result.error() != Errc::corruption) return pair.result;
+            for (const NodeId node : {pair.node, pair.peer}) KVILT_TRY(rebuild_if_damaged(node, report.rebuilt));
+            const auto is_same_pair = [&](NodeId a, NodeId b) { return a == pair.node && b == pair.peer; };
             return repairer_.reconcile_all({}, is_same_pair, work);
         };
         return repairer_.reconcile_all({}, is_wanted, check, work);
@@ -212,7 +211,7 @@ private:
     MaintainReport run_tasks(const MaintainOptions& options, kvilt::detail::FunctionRef<bool()> do_task) {
         options_ = options;
         report_ = {};
-        senders_ = 0;
+        senders_done_ = 0;
         const std::uint64_t begin_us = now_us();
         do {
             const std::lock_guard members(cluster_.upkeep().members_mutex);
@@ -223,13 +222,14 @@ private:
     }
 
     bool run_next_task() {
-        if (restart_stalled_nodes() || catch_up_followers() || mend_nodes() || deliver_hints()) return true;
-        return (all_respond() && (move_shards() || compare() || purge() || reclaim_expired())) || check_files();
+        if (restart_stalled_nodes() || catch_up_followers() || recover_nodes() || deliver_hints()) return true;
+        return (is_none_congested() && (move_shards() || run_anti_entropy() || purge() || reclaim_expired())) ||
+               scrub_files();
     }
 
-    bool all_respond() const { return cluster_.check_none_congested().has_value(); }
+    bool is_none_congested() const { return cluster_.check_none_congested().has_value(); }
 
-    // ---- nodes that have had a slow or hung disk
+    // ---- Recovery from slow and hung disks
 
     // Repairs only what slow disks have caused, so a node that the operator has crashed or cut off stays as it is.
     void heal() {
@@ -247,8 +247,8 @@ private:
         is_repairing_ = std::exchange(missed_writes_, missed) != missed || is_repairing_;
         if (!is_repairing_) return false;
         if (deliver_hints()) return true;
-        if (!all_respond()) return false;
-        if (compare()) return true;
+        if (!is_none_congested()) return false;
+        if (run_anti_entropy()) return true;
         is_repairing_ = failed_rounds_ != 0;
         return false;
     }
@@ -278,7 +278,7 @@ private:
         const NodeRecord record = cluster_.node_slot(node).record();
         if (!record.stalled || record.stopped || record.next_attempt_us > now_us()) return false;
         const std::lock_guard lock(cluster_.operator_mutex());
-        if (!cluster_.opener().check_not_hung(node) || !all_respond()) return false;
+        if (!cluster_.opener().check_not_hung(node) || !is_none_congested()) return false;
         const Result<void> started = start_unless_stopped(node);
         report_.started += started.has_value();
         note_attempt(node, started);
@@ -291,7 +291,7 @@ private:
         if constexpr (Ring::has_leader && isolates_disks<Ring>)
             for (std::uint32_t number = 0; cluster_.nodes().supervisor() != nullptr && number < nodes(); ++number) {
                 IsolatedNode& follower = *cluster_.node_slot(NodeId{number}).isolated();
-                if (!follower.is_lagging() || !all_respond()) continue;
+                if (!follower.is_lagging() || !is_none_congested()) continue;
                 run_repair([&](RepairWork& work) {
                     follower.set_lagging(false);
                     (void)repairer_.repair_followers(NodeId{number}, work, /*skip_sweeps=*/true);
@@ -300,10 +300,10 @@ private:
         return false;
     }
 
-    // ---- nodes that are down, or accept no writes
+    // ---- Nodes that are down or read-only
 
-    bool mend_nodes() {
-        if (now_us() >= next_look_us_) look_for_files();
+    bool recover_nodes() {
+        if (now_us() >= next_file_probe_us_) detect_deleted_files();
         for (std::uint32_t number = 0; number < nodes(); ++number) {
             const NodeId node{number};
             if (!cluster_.known(node)) continue;
@@ -312,27 +312,27 @@ private:
             if (record.stalled && !cluster_.opener().check_not_hung(node) &&
                 cluster_.node_slot(node).down_us() < to_us(options_.remove_after))
                 continue;
-            bool is_well = true;
+            bool is_healthy = true;
             const bool running = cluster_.node_slot(node).with([&](Node& member) {
                 if (member.failed_writes() > record.settled_failed_writes) (void)member.engine().check_present();
-                is_well = member.engine().healthy() && member.knows_members();
+                is_healthy = member.engine().healthy() && member.knows_members();
             });
-            if ((running ? is_well : record.stopped) || !all_respond()) continue;
+            if ((running ? is_healthy : record.stopped) || !is_none_congested()) continue;
             note_attempt(node, running ? resume(node) : start(node));
             return true;
         }
         return false;
     }
 
-    // A node keeps running when its files are removed, and notices that only when it syncs.
-    void look_for_files() {
-        next_look_us_ = now_us() + 60 * second_us;
+    // A node keeps running after its files are deleted, and would otherwise notice only on its next sync.
+    void detect_deleted_files() {
+        next_file_probe_us_ = now_us() + 60 * second_us;
         for (std::uint32_t node = 0; node < nodes(); ++node)
             if (auto& slot = cluster_.node_slot(NodeId{node}); !slot.is_congested())
                 slot.with([](Node& member) { (void)member.engine().check_present(); });
     }
 
-    // After a failure the next attempt waits twice as long, up to five minutes.
+    // Applies exponential backoff after a failure, up to five minutes.
     void note_attempt(NodeId node, const Result<void>& result) {
         cluster_.node_slot(node).change_record([&](NodeRecord& record) {
             if (!result && record.attempts == 0) record.failing_since_us = now_us();
@@ -353,15 +353,15 @@ private:
         if (!resumed && resumed.error() == Errc::corruption && !has_lost_files(node)) return rebuild(node);
         if (resumed || !has_lost_files(node)) return resumed;
         const NodeRecord record = cluster_.node_slot(node).record();
-        return refill(node, record.attempts == 0 ? 0 : now_us() - record.failing_since_us, resumed);
+        return rebuild_if_due(node, record.attempts == 0 ? 0 : now_us() - record.failing_since_us, resumed);
     }
 
-    // Whether the disk of a running node was replaced, or its files were removed.
+    // Returns true if the disk of a running node has been swapped or its files have been deleted.
     bool has_lost_files(NodeId node) const {
         if constexpr (P::on_disk) {
             const auto& opener = cluster_.opener();
-            const auto there = engine::Manifest::exists(opener.files(), opener.directory_of(node));
-            return there && !*there;
+            const auto exists = engine::Manifest::exists(opener.files(), opener.directory_of(node));
+            return exists && !*exists;
         }
         return false;
     }
@@ -374,15 +374,15 @@ private:
             started = start_unless_stopped(node);
             if (!started) was_half_rebuilt = is_half_rebuilt(node);
         }
-        senders_ = 0; // there may be hints for it now
+        senders_done_ = 0; // other nodes may hold hints for it
         report_.started += started.has_value();
         const std::uint64_t down_us = cluster_.node_slot(node).down_us();
         if (!started && (started.error() == Errc::not_found || started.error() == Errc::corruption))
-            started = refill(node, was_half_rebuilt ? to_us(never) : down_us, started);
+            started = rebuild_if_due(node, was_half_rebuilt ? to_us(never) : down_us, started);
         return started || down_us < to_us(options_.remove_after) ? started : remove(node);
     }
 
-    // Its shards move to the other nodes by and by.
+    // Only starts the removal. Later move_shards() tasks re-replicate the node's shards.
     Result<void> remove(NodeId node) {
         if constexpr (members_can_change<Ring>) {
             MoveReport moved;
@@ -393,7 +393,7 @@ private:
         return failure(Errc::unavailable, "remove node", "this ring has fixed membership, so nodes cannot be removed");
     }
 
-    // Whether a rebuild of the node was interrupted. Then nothing can be lost in its directory.
+    // Returns true if a rebuild of the node was interrupted, in which case its directory holds nothing worth keeping.
     bool is_half_rebuilt(NodeId node) const {
         if constexpr (P::on_disk)
             if (const auto engine = cluster_.opener().open_engine(node, false))
@@ -401,24 +401,24 @@ private:
         return false;
     }
 
-    // For a node that has lost its data `lost_us` ago.
-    Result<void> refill(NodeId node, std::uint64_t lost_us, const Result<void>& why) {
+    // Rebuilds a node that lost its data `lost_us` ago if MaintainOptions::rebuild_after has passed. Otherwise returns
+    // `why`.
+    Result<void> rebuild_if_due(NodeId node, std::uint64_t lost_us, const Result<void>& why) {
         return lost_us < to_us(options_.rebuild_after) ? why : rebuild(node, AcceptedLoss::some_writes);
     }
 
-    // ---- hints
+    // ---- Hinted handoff
 
-    // Visits each node once in a call, and begins with the one at which the last call has stopped.
+    // Visits the senders round robin, starting where the previous call stopped, so that a small budget starves none of
+    // them.
     bool deliver_hints() {
-        const auto deliver = [this](RepairWork& work) {
-            (void)repairer_.deliver_hints(NodeId{sender_}, no_node, work);
-        };
-        for (; senders_ < nodes(); ++senders_, sender_ = (sender_ + 1) % nodes())
+        const auto deliver = [&](RepairWork& work) { (void)repairer_.deliver_hints(NodeId{sender_}, no_node, work); };
+        for (; senders_done_ < nodes(); ++senders_done_, sender_ = (sender_ + 1) % nodes())
             if (run_repair(deliver).hints_delivered != 0) return true;
         return false;
     }
 
-    // ---- shards that have yet to move, because a change was interrupted or the ring gets more copies
+    // ---- Shard moves left over from an interrupted membership change or a raised replication factor
 
     bool move_shards() {
         if constexpr (members_can_change<Ring>) {
@@ -426,7 +426,7 @@ private:
             if (!is_due || now_us() < next_move_us_) return false;
             MoveReport moved;
             const Result<void> done = MemberChanges<Ring>(cluster_).move_next(moved);
-            next_move_us_ = done ? 0 : now_us() + 60 * second_us; // a node may be down, or full
+            next_move_us_ = done ? 0 : now_us() + 60 * second_us; // a node may be down or full
             report_.shards_moved += moved.shards;
             report_.cells += moved.cells;
             report_.bytes += moved.bytes;
@@ -435,9 +435,9 @@ private:
         return false;
     }
 
-    // ---- comparisons, and the purge of tombstones that follows them
+    // ---- Anti-entropy, and the tombstone purge that follows it
 
-    bool compare() {
+    bool run_anti_entropy() {
         const std::uint64_t members_version = cluster_.placement().members_version();
         if (std::exchange(members_version_, members_version) != members_version) round_.reset();
         if (!round_) {
@@ -471,7 +471,8 @@ private:
         round_.reset();
     }
 
-    // Whether `name`, a time that each node has stored, is `interval_us` ago on any running node.
+    // Returns true if the wall time stored under `name` is at least `interval_us` old, or in the future, on any running
+    // node or on node `only`. The nodes persist these times so that the schedule survives a restart.
     bool is_due(const char* name, std::uint64_t interval_us, NodeId only = no_node) const {
         if (interval_us == to_us(never)) return false;
         bool due = false;
@@ -484,7 +485,8 @@ private:
         return due;
     }
 
-    // In parts, because the nodes read all keys to find tombstones. If a node is down, the next round tries again.
+    // Purges a sixteenth of the shards per task, because finding tombstones takes a full scan. If a node is down, the
+    // purge is retried after the next anti-entropy round.
     bool purge() {
         const auto shards = static_cast<ShardId>(cluster_.placement().shards());
         if (purge_from_ >= shards) return false;
@@ -502,26 +504,26 @@ private:
         return expiry_reclaimer_.step(report_, [this] { purge_from_ = 0; });
     }
 
-    // ---- files
+    // ---- Scrubbing
 
-    bool check_files() {
+    bool scrub_files() {
         if constexpr (P::on_disk) {
-            for (std::uint32_t visited = 0; visited < nodes(); ++visited, checked_ = (checked_ + 1) % nodes()) {
-                const NodeId node{checked_};
+            for (std::uint32_t left = nodes(); left != 0; --left, scrubbed_node_ = (scrubbed_node_ + 1) % nodes()) {
+                const NodeId node{scrubbed_node_};
                 const NodeRecord record = cluster_.node_slot(node).record();
                 if (cluster_.node_slot(node).is_congested()) continue;
-                if (check_ && record.runs != checked_run_) check_.reset();
-                if (!check_ && !must_check(node, record)) continue;
-                if (!check_) check_.emplace();
-                checked_run_ = record.runs;
-                check_next_file(node);
+                if (scrubber_ && record.runs != scrubbed_run_) scrubber_.reset();
+                if (!scrubber_ && !needs_scrub(node, record)) continue;
+                if (!scrubber_) scrubber_.emplace();
+                scrubbed_run_ = record.runs;
+                scrub_next_file(node);
                 return true;
             }
         }
         return false;
     }
 
-    bool must_check(NodeId node, const NodeRecord& record) const {
+    bool needs_scrub(NodeId node, const NodeRecord& record) const {
         if (record.next_attempt_us > now_us()) return false;
         bool suspected = false;
         const bool running = cluster_.node_slot(node).with([&](Node& member) {
@@ -530,37 +532,37 @@ private:
         return running && (suspected || is_due("checked", to_us(options_.check_every), node));
     }
 
-    void check_next_file(NodeId node) {
+    void scrub_next_file(NodeId node) {
         Result<bool> more = false;
-        cluster_.node_slot(node).with([&](Node& member) { more = check_->step(member.engine()); });
+        cluster_.node_slot(node).with([&](Node& member) { more = scrubber_->step(member.engine()); });
         report_.checked_files += more && *more;
         if (more && *more) return;
-        check_.reset();
-        Result<void> mended;
-        if (!more) mended = must_rebuild(node, more.error()) ? rebuild(node) : std::unexpected(more.error());
-        if (mended)
+        scrubber_.reset();
+        Result<void> outcome;
+        if (!more) outcome = must_rebuild(node, more.error()) ? rebuild(node) : std::unexpected(more.error());
+        if (outcome)
             cluster_.node_slot(node).with([&](Node& member) {
-                mended = member.metadata().write("checked", wall_us());
+                outcome = member.metadata().write("checked", wall_us());
                 cluster_.node_slot(node).change_record([&](NodeRecord& record) {
                     record.must_be_checked = false;
                     record.settled_corruptions = member.corruption_errors();
                 });
             });
-        note_attempt(node, mended);
+        note_attempt(node, outcome);
     }
 
-    // A device that fails to read may only be disconnected for a moment, so this must happen twice.
+    // A read error may only mean that the device was briefly disconnected, so it must occur twice to cause a rebuild.
     bool must_rebuild(NodeId node, const Error& error) const {
         return error == Errc::corruption || (is_damage(error) && cluster_.node_slot(node).record().attempts != 0);
     }
 
-    // A damaged node still has data that others may lack, so all others must be running.
+    // By default all other nodes must be running, so that they can receive the data that only the damaged node has.
     Result<void> rebuild(NodeId node, AcceptedLoss accepted = AcceptedLoss::none) {
         const std::lock_guard lock(cluster_.operator_mutex());
-        if (cluster_.node_slot(node).record().stopped) return {}; // in the meantime
+        if (cluster_.node_slot(node).record().stopped) return {}; // while we were waiting for the lock
         KVILT_TRY(Rebuild<Ring>(cluster_, accepted).run(node));
         ++report_.rebuilt;
-        senders_ = 0;
+        senders_done_ = 0;
         return {};
     }
 
@@ -570,22 +572,22 @@ private:
     [[no_unique_address]] typename P::Threads::Mutex worker_mutex_{};
     MaintainOptions options_{};
     MaintainReport report_{};
-    std::uint64_t next_look_us_ = 0;    // for removed files
-    std::uint32_t sender_ = 0;          // the node whose hints are delivered next
-    std::uint32_t senders_ = 0;         // how many nodes were visited in this call
-    std::uint64_t members_version_ = 0; // with which the round has begun
-    std::uint64_t next_move_us_ = 0;    // not earlier, after a failure
+    std::uint64_t next_file_probe_us_ = 0; // when to look for deleted files
+    std::uint32_t sender_ = 0;             // the node whose hints are delivered next
+    std::uint32_t senders_done_ = 0;       // the number of senders that this call has finished with
+    std::uint64_t members_version_ = 0;    // at the start of the current round
+    std::uint64_t next_move_us_ = 0;       // backoff after a failure
     std::optional<AntiEntropyRound<Ring>> round_{};
-    std::uint64_t next_round_us_ = 0; // not earlier, after a failure
+    std::uint64_t next_round_us_ = 0; // backoff after a failure
     std::uint64_t next_full_round_us_ = 0;
     unsigned failed_rounds_ = 0;       // since the last success
-    ShardId purge_from_ = ~ShardId{0}; // all shards from here on are purged next
-    std::uint32_t checked_ = 0;        // the node whose files are checked
-    std::uint64_t checked_run_ = 0;
-    std::optional<engine::Scrubber<typename P::Storage>> check_{};
+    ShardId purge_from_ = ~ShardId{0}; // the next shard to purge, if in range
+    std::uint32_t scrubbed_node_ = 0;  // the node being scrubbed
+    std::uint64_t scrubbed_run_ = 0;
+    std::optional<engine::Scrubber<typename P::Storage>> scrubber_{};
     ExpiryReclaimer<Ring> expiry_reclaimer_{cluster_};
-    std::uint64_t missed_writes_ = 0; // the sum over all nodes, when heal() last looked
-    bool is_repairing_ = false;       // heal() has not finished with them
+    std::uint64_t missed_writes_ = 0; // the total over all nodes when heal() last checked
+    bool is_repairing_ = false;       // heal() is still repairing those writes
     // Declared last, because their threads use the other fields.
     std::unique_ptr<Worker> worker_{};
     std::unique_ptr<Worker> healer_{};

@@ -56,9 +56,11 @@ public:
 
     // Repeats attempt() once if it fails with Errc::unavailable. A coordinator that has missed a fence learns the new
     // epoch only from the rejection of its first request.
-    static Result<void> retry_after_fence(Callback<Result<void>()> attempt) {
-        bool has_retried = false;
-        return retry_after_fence(attempt, has_retried);
+    // An attempt that can pause keeps `has_retried` between calls, so that resuming it does not earn another retry.
+    static Result<void> retry_after_fence(Callback<Result<void>()> attempt, bool* has_retried = nullptr) {
+        Result<void> result = attempt();
+        if (result || result.error() != Errc::unavailable) return result;
+        return has_retried != nullptr && std::exchange(*has_retried, true) ? result : attempt();
     }
 
     // ---- Hinted handoff
@@ -168,14 +170,6 @@ private:
     bool is_running(NodeId node) const { return cluster_.node_slot(node).is_running(); }
     bool is_congested(NodeId node) const { return cluster_.node_slot(node).is_congested(); }
 
-    // `has_retried` outlives the call if the attempt can pause, so that resuming it does not earn another retry.
-    static Result<void> retry_after_fence(Callback<Result<void>()> attempt, bool& has_retried) {
-        for (;;) {
-            Result<void> result = attempt();
-            if (result || result.error() != Errc::unavailable || std::exchange(has_retried, true)) return result;
-        }
-    }
-
     // Runs the operation until it is done or the budget is used up. The latter counts as success.
     static Result<void> advance(SequentialOperation<typename Ring::CoordinatorBase>& operation, RepairWork& work) {
         constexpr std::uint64_t slice_bytes = 256 * 1024;
@@ -184,7 +178,7 @@ private:
             operation.run_part(std::min(slice_bytes, work.bytes_max - std::min(work.bytes_max, work.bytes)));
             work.bytes += operation.bytes() - before;
             KVILT_TRY(operation.result());
-            if (work.throttle != nullptr) KVILT_TRY(work.throttle->take());
+            if (work.throttle != nullptr) KVILT_TRY(work.throttle->pace());
         } while (!operation.done() && work.bytes < work.bytes_max);
         return {};
     }
@@ -224,7 +218,7 @@ private:
             return advanced;
         };
         Result<void> result;
-        const auto run_on = [&](Node& n) { result = retry_after_fence([&] { return attempt(n); }, at.has_retried); };
+        const auto run_on = [&](Node& n) { result = retry_after_fence([&] { return attempt(n); }, &at.has_retried); };
         if (scope.detached != nullptr)
             run_on(*scope.detached);
         else if (!slot.with(run_on))

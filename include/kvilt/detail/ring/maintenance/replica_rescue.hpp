@@ -1,4 +1,4 @@
-// Sends what can still be read of a damaged node to the other replicas.
+// Salvages the readable data of a damaged node by sending it to the other replicas.
 #pragma once
 
 #include <kvilt/detail/ring/maintenance/throttle.hpp>
@@ -12,18 +12,19 @@
 
 namespace kvilt::cluster {
 
-// Reads each shard from both ends up to the damage. The other replicas must have what lies in between.
+// Scans each shard from both ends until it hits the damage. Keys in between survive only on the other replicas.
+// Anti-entropy cannot do this job, because computing digests requires the whole shard to be readable.
 template <class Ring>
 class ReplicaRescue {
 public:
     // Sends to all other replicas, except those in `lost`, whose disks are gone.
     ReplicaRescue(Member<Ring>& member, const std::vector<NodeId>& lost, Throttle& throttle)
         : member_(member), lost_(lost), throttle_(throttle) {}
-    // Sends to one node that others cannot reach yet. It may be the successor of `member`, with the same number.
+    // Sends to a single node that is not in its slot yet. It may be the replacement of `member`, with the same number.
     ReplicaRescue(Member<Ring>& member, Member<Ring>& to, Throttle& throttle)
         : member_(member), to_(&to), throttle_(throttle) {}
 
-    // Errc::unavailable if another replica does not accept the data; full if it has no room for them; closed.
+    // Errc::unavailable: a replica rejected the data. Errc::full: it has no room. Errc::closed: the ring is closing.
     Result<void> run() {
         const auto& placement = member_.coordinator().placement();
         const NodeId self = member_.coordinator().self();
@@ -36,7 +37,7 @@ public:
     std::uint64_t cells() const noexcept { return cells_; }
 
 private:
-    static constexpr std::size_t bytes_at_once = 256 * 1024;
+    static constexpr std::size_t batch_bytes = 256 * 1024;
 
     struct Acknowledgement final : ReplySink {
         void reply(const Message& message) override { error = message.error; }
@@ -45,17 +46,17 @@ private:
 
     Result<void> send_shard(ShardId shard, bool reverse) {
         std::string cells;
-        Result<void> told;
+        Result<void> sent;
         auto walked = member_.replica_store().walk(shard, {}, reverse, [&](Bytes key, const Cell& cell) {
             payload::append_cell(cells, shard, key, cell);
             ++cells_;
-            if (cells.size() < bytes_at_once) return true;
-            told = send_cells(shard, cells);
+            if (cells.size() < batch_bytes) return true;
+            sent = send_cells(shard, cells);
             cells.clear();
-            if (told) told = throttle_.take();
-            return told.has_value();
+            if (sent) sent = throttle_.pace();
+            return sent.has_value();
         });
-        KVILT_TRY(told);
+        KVILT_TRY(sent);
         if (!cells.empty()) KVILT_TRY(send_cells(shard, cells));
         if (!walked && walked.error() != Errc::corruption && walked.error() != Errc::io) return walked;
         return {};
