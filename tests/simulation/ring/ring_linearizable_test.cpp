@@ -21,23 +21,25 @@ TEST_CASE("single keys are linearizable under all faults") {
     CHECK(tally.purged_keys > tally.runs / 50);
 }
 
-TEST_CASE("single keys are linearizable even if the failure detector suspects half of the live nodes") {
-    const auto tally = ring::expect_no_violation<Ring>(
-        {.make =
-             [](std::uint64_t seed) {
-                 auto options = ring::with_faults<Ring>(seed);
-                 options.heartbeat_interval = 5ms;
-                 options.detector = {.phi_max = seed % 4 == 0 ? 8 : 0.3, .interval = 5ms, .deviation_min = 500us};
-                 return options;
-             },
-         .promise = ring::linearizable,
-         .seeds = 1'000});
+TEST_CASE("single keys are linearizable even if gossip often declares live nodes dead") {
+    const auto tally =
+        ring::expect_no_violation<Ring>({.make =
+                                             [](std::uint64_t seed) {
+                                                 auto options = ring::with_faults<Ring>(seed);
+                                                 options.gossip =
+                                                     cluster::SwimOptions::every(2ms); // many round trips take longer
+                                                 options.gossip->helpers = options.gossip->suspicion_periods = 0;
+                                                 options.gossip->health_max = 1;
+                                                 return options;
+                                             },
+                                         .promise = ring::linearizable,
+                                         .seeds = 500});
     CHECK(tally.answered > tally.runs);
     const auto told =
         ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed); },
                                          .promise = ring::linearizable,
                                          .seeds = 200});
-    // More operations fail as unavailable, because a coordinator that suspects too many nodes finds no majority.
+    // More operations fail as unavailable, because a coordinator that gives up on too many nodes finds no majority.
     CHECK(tally.failed * told.runs > 2 * told.failed * tally.runs);
 }
 
@@ -63,7 +65,7 @@ TEST_CASE("gossip spreads that a node is down and that it is back") {
     for (const std::uint32_t other : {0u, 2u}) {
         const auto check_at = [&](std::uint64_t time_us, bool down) {
             simulation.queue().at(time_us, [&simulation, &checks, other, down] {
-                CHECK(simulation.nodes()[other].detector().suspects({1}) == down);
+                CHECK(simulation.nodes()[other].detector().liveness({1}) == (down ? Liveness::dead : Liveness::alive));
                 ++checks;
             });
         };

@@ -20,7 +20,7 @@ using Ring = ring::Of<conflict::LastWriteWins<>, Sites>;
 using Options = ring::Options<Ring>;
 
 // Three nodes at site 0 and four at site 1, with all kinds of faults. In addition no message passes between the sites
-// for three quarters of the time. Nodes know of the cut only if there are heartbeats.
+// for three quarters of the time. Nodes know of the cut only if they gossip.
 Options cut_off(std::uint64_t seed) {
     Options options = ring::with_faults<Ring>(seed, 7);
     const NodeSpec here{.site = "bern"}, there{.site = "oslo"};
@@ -28,7 +28,7 @@ Options cut_off(std::uint64_t seed) {
     options.clients.operations = 15;
     options.clients.think_time_max = 20ms;
     options.clients.every_site_percent = 20;
-    options.heartbeat_interval = seed % 4 < 2 ? 0ms : 5ms;
+    if (seed % 4 >= 2) options.gossip = cluster::SwimOptions::every(5ms);
     options.faults.push_back({.kind = sim::Fault::Kind::split, .start_us = 10'000, .end_us = 160'000, .group = 0b111});
     return options;
 }

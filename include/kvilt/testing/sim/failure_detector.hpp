@@ -1,48 +1,37 @@
 // The failure detector of a simulated node. See docs/design/testing.md.
 #pragma once
 
-#include <kvilt/detail/ring/protocol/phi_accrual.hpp>
+#include <kvilt/detail/ring/protocol/failure_detector.hpp>
 #include <kvilt/testing/sim/network.hpp>
 #include <kvilt/testing/sim/random.hpp>
-
-#include <optional>
 
 /// @cond
 namespace kvilt::sim {
 
-// By default, the detector is perfect: it suspects exactly the nodes that are down. After use_heartbeats(), it suspects
-// nodes whose heartbeats are overdue, and after use(), it defers to another detector. While marked as mistaken, it
-// answers at random. Not thread-safe.
+// By default, the detector is perfect: exactly the nodes that are down are dead. After use(), it defers to another
+// detector. While marked as mistaken, it answers at random. Not thread-safe.
 class SimulatedFailureDetector final : public cluster::FailureDetector {
 public:
     SimulatedFailureDetector(const Network& links, std::uint64_t seed) : links_(links), random_(seed) {}
 
-    void use_heartbeats(std::size_t nodes, const Clock& clock, const cluster::PhiOptions& options) {
-        phi_.emplace(nodes, clock, options);
-    }
-    void heard(NodeId from) {
-        if (phi_) phi_->heard(from);
-    }
     // `other` must stay alive until stop_faults() is called.
     void use(const cluster::FailureDetector& other) noexcept { other_ = &other; }
     void set_mistaken(bool mistaken) noexcept { mistaken_ = mistaken; }
     // Makes the detector perfect again.
     void stop_faults() noexcept {
         mistaken_ = false;
-        phi_.reset();
         other_ = nullptr;
     }
 
     Liveness liveness(NodeId node) const override {
         if (other_ != nullptr && !mistaken_) return other_->liveness(node);
-        const bool is_dead = mistaken_ ? random_.below(2) == 0 : phi_ ? phi_->suspects(node) : links_.down(node);
+        const bool is_dead = mistaken_ ? random_.below(2) == 0 : links_.down(node);
         return is_dead ? Liveness::dead : Liveness::alive;
     }
 
 private:
     const Network& links_;
     mutable DeterministicRandom random_;
-    std::optional<cluster::PhiAccrual<>> phi_{};
     const cluster::FailureDetector* other_ = nullptr;
     bool mistaken_ = false;
 };

@@ -34,11 +34,8 @@ struct RingOptions {
     Duration skew_max = 0s;        ///< The maximum constant skew of each node's wall clock, in either direction.
     Duration clock_reset_max = 0s; ///< If positive, each restart gives the node a new clock skew of at most this size.
     Faults faults{};               ///< The fault schedule; see ring_faults(), Nemesis and churn().
-    /// The interval between the heartbeats that each node sends to all others. If 0, no heartbeats are sent and failure
-    /// detection is perfect.
-    Duration heartbeat_interval = 0s;
-    cluster::PhiOptions detector{}; ///< Configures the phi accrual failure detector that evaluates heartbeats.
-    std::optional<cluster::SwimOptions> gossip{}; ///< If set, nodes detect failures by SWIM gossip instead.
+    /// If set, each node detects failures by SWIM gossip and acts on its own view. Otherwise, detection is perfect.
+    std::optional<cluster::SwimOptions> gossip{};
     /// The average time between maintenance operations: repairs, hint deliveries and tombstone purges. If 0, no
     /// maintenance runs until RingSimulation::heal().
     Duration maintenance_interval = 0s;

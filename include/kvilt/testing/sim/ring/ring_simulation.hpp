@@ -62,8 +62,6 @@ public:
         }
         clients_.begin(options.steps ? *options.steps : steps_of(options.clients));
         if (to_us(options.maintenance_interval) != 0) operator_.schedule_maintenance();
-        if (to_us(options.heartbeat_interval) != 0)
-            for (Node& node : state_.nodes) begin_heartbeats(node);
         if (options.gossip) begin_gossip();
         for (std::size_t flip = 0; flip < options.bit_flips; ++flip)
             state_.queue.at((flip + 1) * to_us(options.bit_flip_interval),
@@ -262,10 +260,10 @@ private:
         state_.network.links().restart(node.self());
         set_first_clock(node);
         state_.require_success(node.begin(true), "starting a new node");
-        if (to_us(state_.options.heartbeat_interval) != 0) begin_heartbeats(node);
+        if (gossip_) join_gossip(node);
     }
 
-    // ---- clocks and heartbeats
+    // ---- clocks
 
     void set_first_clock(Node& node) {
         if (to_us(state_.options.skew_max) != 0)
@@ -280,30 +278,18 @@ private:
         return static_cast<std::int64_t>(state_.random.below(2 * most_us + 1)) - static_cast<std::int64_t>(most_us);
     }
 
-    void begin_heartbeats(Node& node) {
-        node.detector().use_heartbeats(state_.model.nodes(), node.clock(), state_.options.detector);
-        state_.queue.after(1 + state_.random.below(to_us(state_.options.heartbeat_interval)),
-                           [this, &node] { send_heartbeats(node); });
-    }
-    void send_heartbeats(Node& node) {
-        if (state_.stopping) return;
-        state_.queue.after(to_us(state_.options.heartbeat_interval), [this, &node] { send_heartbeats(node); });
-        if (!node.is_serving() || state_.model.paused(node.self())) return;
-        for (Node& other : state_.nodes)
-            if (&other != &node)
-                state_.network.links().send(node.self(), other.self(),
-                                            [&node, &other] { other.detector().heard(node.self()); });
-    }
+    // ---- gossip
 
     void begin_gossip() {
         gossip_.emplace(state_.network.links(),
                         SwimNodesOptions{.protocol = *state_.options.gossip, .seed = state_.options.seed});
-        std::vector<NodeId> all;
-        for (const Node& node : state_.nodes) all.push_back(node.self());
-        for (Node& node : state_.nodes) {
-            gossip_->start(node.self(), all);
-            node.detector().use(gossip_->detector(node.self()));
-        }
+        for (Node& node : state_.nodes) join_gossip(node);
+    }
+    void join_gossip(Node& node) {
+        std::vector<NodeId> contacts;
+        for (const Node& other : state_.nodes) contacts.push_back(other.self());
+        gossip_->start(node.self(), std::move(contacts));
+        node.detector().use(gossip_->detector(node.self()));
     }
 
     // ---- the end
