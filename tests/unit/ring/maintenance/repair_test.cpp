@@ -119,3 +119,28 @@ TEST_CASE("digests survive a clean shutdown but not a crash") {
         node.member().replica_store().refresh(shard).value();
     CHECK(digests() == after);
 }
+
+TEST_CASE("repairs are retried after a fence that has reached only one node") {
+    MemoryWorld world;
+    auto store = Slotted::open("ring", small<Slotted>(3), world.environment()).value();
+    auto cluster = store.cluster();
+    const auto fence_last_node = [&] {
+        kvilt::detail::BackendAccess::backend(store).node_slot(NodeId{2}).with(
+            [](auto& member) { member.enter_fence_epoch(member.metadata().fence_epoch() + 5).value(); });
+    };
+    SUBCASE("hint delivery") {
+        cut_off(store, {NodeId{2}});
+        store.via(NodeId{0}).put("key", "value").value();
+        cluster.heal_all();
+        fence_last_node();
+        CHECK(cluster.repair().value().hints_delivered == 1);
+    }
+    SUBCASE("anti-entropy") {
+        fence_last_node();
+        CHECK(cluster.differences().has_value());
+    }
+    SUBCASE("a membership change") {
+        fence_last_node();
+        CHECK(cluster.set_capacity(NodeId{0}, 2).has_value());
+    }
+}
