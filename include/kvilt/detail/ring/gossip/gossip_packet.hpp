@@ -1,5 +1,5 @@
-// The packets of the membership protocol as bytes. Damaged packets, and those of another ring or for another node, are
-// recognised by their checksum.
+// Wire format of the gossip protocol. The checksum rejects corrupt packets, packets from another ring and packets
+// addressed to another node.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -14,48 +14,50 @@
 namespace kvilt::cluster {
 
 enum class GossipKind : std::uint8_t {
-    ping,            // asks for an ack
-    ping_request,    // asks the receiver to ping `target`, and to send its ack on
-    ack,             // has the number of the ping or request that it answers
-    nack,            // the receiver of a request has no ack yet: the asker's own network works
-    compare,         // asks for a members_request if the receiver knows other states
-    news,            // only updates
-    members,         // the states of all nodes, or of a part of them if they need several packets
-    members_request, // the same; asks for the states that the receiver knows
+    ping,            // requests an ack
+    ping_request,    // indirect probe: asks the receiver to ping `target` and relay its ack
+    ack,             // echoes the number of the ping or ping_request that it answers
+    nack,            // the relay has no ack yet, which shows that the requester's own network works
+    compare,         // carries a state digest; a receiver whose digest differs sends a members_request
+    news,            // carries only updates
+    members,         // the states of all nodes, split over several packets if necessary
+    members_request, // like `members`, and asks for the receiver's states in return
 };
 
 struct GossipHeader {
     GossipKind kind = GossipKind::news;
     NodeId from{};
-    std::uint64_t data_version = 0; // of the sender's data: see SwimProtocol::hold()
-    std::uint64_t number = 0;       // of a ping, request, ack or nack; in a comparison the digest of all states
-    NodeId target{};                // in a request
+    std::uint64_t data_version = 0; // version of the sender's data: see SwimProtocol::hold()
+    std::uint64_t number = 0;       // probe sequence number; in `compare`, the digest of all states
+    NodeId target{};                // ping_request only
 };
 
-// A state is one varint: eight times the incarnation, plus the status.
+// A state is encoded as one varint, 8 * incarnation + status. The limit keeps a peer from making a node's own
+// incarnation overflow.
 inline constexpr std::uint64_t incarnation_max = std::uint64_t{1}
                                                  << 48; // so that nobody can make a node's own overflow
 
-// The bytes: checksum (4), 16 + kind (1), and as varints sender, version of its data, then what the header's comments
-// say, then to the end of the packet either updates (node, state, and if the node is suspected, by whom) or, for all
-// nodes from a first number on, runs of equal states (first number; length and state of each run).
+// Packet layout: checksum (4 bytes), 16 + kind (1 byte), then varints: sender, data version, and `number` and `target`
+// for the kinds that use them. The rest of the packet is one of:
+// - updates: node, state and, for a suspect node, the node that suspects it;
+// - a run-length encoded member list: the first node number, then the length and state of each run.
 class GossipWriter {
 public:
     static constexpr std::size_t bytes_min = 128; // room for any header and a few updates
 
     KVILT_DECL GossipWriter(const GossipHeader& header, std::size_t bytes_max);
 
-    // Returns false if there is no room for it.
+    // Returns false if the update does not fit.
     KVILT_DECL bool add(const PeerUpdate& update);
 
-    // Before the first run of a packet that lists members.
+    // Call before the first run of a member list.
     void begin_members(NodeId first) { coding::append_varint(bytes_, first.number); }
     KVILT_DECL bool add_run(std::size_t length, const PeerState& state);
 
-    // `ring` is a number that the nodes of a ring have in common, and no other ring.
+    // `ring` is the ring's id: shared by its nodes and by no other ring.
     KVILT_DECL std::string finish(std::uint64_t ring, NodeId to) &&;
 
-    static constexpr std::uint8_t format = 0x10; // in the high bits of the byte that has the kind
+    static constexpr std::uint8_t format = 0x10; // high four bits of the kind byte
     KVILT_DECL static std::uint32_t checksum(Bytes bytes, std::uint64_t ring, NodeId to) noexcept;
 
 private:
@@ -66,8 +68,7 @@ private:
     std::size_t bytes_max_;
 };
 
-// A packet that was read. `updates` also has the members that a packet lists; the sender counts as the one who
-// suspects.
+// A decoded packet. A member list is expanded into `updates`, with the sender as the suspecting node.
 struct GossipPacket {
     GossipHeader header{};
     std::vector<PeerUpdate> updates{};
@@ -88,7 +89,7 @@ KVILT_DECL bool read_updates(coding::Reader& reader, GossipPacket& packet);
 
 } // namespace detail
 
-// Returns nothing if a single byte is wrong, or if the packet is not for `self` in this ring.
+// Returns nullopt if the packet is corrupt or is not addressed to `self` in this ring.
 KVILT_DECL std::optional<GossipPacket> read_gossip_packet(Bytes bytes, std::uint64_t ring, NodeId self);
 
 } // namespace kvilt::cluster

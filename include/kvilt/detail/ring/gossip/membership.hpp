@@ -1,4 +1,4 @@
-// What one node knows about all nodes, and the rules by which it believes what others say.
+// One node's view of the cluster membership, and the rules for merging gossiped updates into it.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -25,18 +25,18 @@ private:
     std::uint64_t count_ = 0;
 };
 
-// next() goes through all nodes in random order and then begins again in another order. So a node is chosen again after
-// less than twice as many calls as there are nodes, while with independent choices some node would wait for very long.
+// Randomized round-robin selection of probe targets. next() visits all n nodes in random order and then reshuffles, so
+// fewer than 2n calls pass between two visits of a node. Independent random choices would give no such bound.
 class PeerOrder {
 public:
-    // The new node gets its turn in the present round.
+    // The new node is visited in the current round.
     void add(NodeId node, GossipRandom& random) {
         turns_.push_back(node);
         std::swap(turns_.back(), turns_[next_ + random.below(turns_.size() - next_)]);
         draws_.push_back(node);
     }
 
-    // Returns the next node that is wanted, or no_node if there is none.
+    // Returns the next node that satisfies `wanted`, or no_node if there is none.
     template <class Wanted>
     NodeId next(GossipRandom& random, Wanted wanted) {
         for (std::size_t left = 2 * turns_.size(); left != 0; --left) {
@@ -49,7 +49,7 @@ public:
         return no_node;
     }
 
-    // Returns `count` different wanted nodes, or fewer if there are not so many.
+    // Returns up to `count` distinct random nodes that satisfy `wanted`.
     template <class Wanted>
     std::vector<NodeId> draw(std::size_t count, GossipRandom& random, Wanted wanted) {
         std::vector<NodeId> drawn;
@@ -66,7 +66,7 @@ private:
     std::vector<NodeId> draws_{};
 };
 
-// A node that did not answer, and those that say so. The more there are, the earlier it is declared dead.
+// Suspicion timer of a node that failed a probe. Each independent confirmation shortens the timeout.
 // A. Dadgar, J. Phillips, J. Currey: Lifeguard: SWIM-ing with situational awareness, 2017.
 class Suspicion {
 public:
@@ -74,7 +74,7 @@ public:
 
     NodeId node() const noexcept { return node_; }
 
-    // Returns false if `by` is already known to suspect the node, or if there are enough who do.
+    // Returns false if `by` already suspects the node, or if there are enough confirmations already.
     bool confirm(NodeId by, const SwimOptions& options) {
         if (by_.size() > options.confirmations || std::find(by_.begin(), by_.end(), by) != by_.end()) return false;
         by_.push_back(by);
@@ -85,7 +85,7 @@ public:
         return began_us_ + options.suspicion_us(nodes, by_.size() - 1);
     }
 
-    // Time in which this node could not have heard a refutation does not count.
+    // Extends the timeout by a period in which the local node could not have received a refutation.
     void prolong(std::uint64_t us, std::uint64_t now_us) noexcept { began_us_ = std::min(began_us_ + us, now_us); }
 
 private:
@@ -94,12 +94,12 @@ private:
     std::vector<NodeId> by_;
 };
 
-// The updates that a node still has to tell others. They travel in packets that it sends anyway.
+// Updates waiting to be disseminated. They are piggybacked on outgoing packets.
 class UpdateQueue {
 public:
     bool empty() const noexcept { return updates_.empty(); }
 
-    // Older states of the node are not told any more.
+    // Drops queued updates that carry an older state of the same node.
     void add(const PeerUpdate& update) {
         std::erase_if(updates_, [&](const Entry& entry) {
             return entry.update.node == update.node && entry.update.state < update.state;
@@ -107,8 +107,8 @@ public:
         updates_.insert(updates_.begin(), {update, 0, ++added_});
     }
 
-    // Adds what has room in the packet: the least often told first, and of those the newest. An update that was sent
-    // `transmissions` times is forgotten.
+    // Adds as many updates as fit: the least often sent first, and the newest among equals. An update is dropped once
+    // it has been sent `transmissions` times.
     void write_to(GossipWriter& packet, std::size_t transmissions) {
         std::size_t written = 0;
         while (written < updates_.size() && packet.add(updates_[written].update)) ++updates_[written++].sent;
@@ -123,10 +123,10 @@ private:
     struct Entry {
         PeerUpdate update{};
         std::size_t sent = 0;
-        std::uint64_t number = 0; // in the order in which they were added
+        std::uint64_t number = 0; // insertion order
     };
 
-    std::vector<Entry> updates_{}; // in the order in which they are told
+    std::vector<Entry> updates_{}; // in sending order
     std::uint64_t added_ = 0;
 };
 
@@ -135,22 +135,23 @@ struct PeerChange {
     PeerState state{};
 };
 
-// For one thread.
+// Not thread-safe.
 class Membership {
 public:
     KVILT_DECL Membership(NodeId self, const SwimOptions& options);
 
     KVILT_DECL PeerState state(NodeId node) const noexcept;
     const PeerState& own() const noexcept { return members_[self_.number]; }
-    const std::vector<PeerState>& all() const noexcept { return members_; } // by number
-    std::size_t running() const noexcept { return running_; }               // nodes not known to be dead, with this one
+    const std::vector<PeerState>& all() const noexcept { return members_; } // indexed by node number
+    // alive or suspect nodes, including this one
+    std::size_t running() const noexcept { return running_; }
     UpdateQueue& news() noexcept { return news_; }
     const UpdateQueue& news() const noexcept { return news_; }
 
-    // Equal for two nodes that know the same states.
+    // Equal on two nodes whose views agree.
     KVILT_DECL std::uint64_t digest() const noexcept;
 
-    // Takes the node for running until it is found out or heard that it is not.
+    // Treats an unknown node as alive until a probe or an update shows otherwise.
     KVILT_DECL void assume(NodeId node, GossipRandom& random);
 
     void announce_self() { news_.add({self_, own(), self_}); }
@@ -164,25 +165,25 @@ public:
         std::vector<PeerChange>& changes;
     };
 
-    // Returns true if the update said that this node has failed, which it now refutes.
+    // Merges an update. Returns true if it claimed that this node has failed, which this node now refutes.
     KVILT_DECL bool learn(const PeerUpdate& update, const Learning& at, bool is_news = true);
 
-    // The same for an entry of the list that another node has sent. That node may have been cut off from a node that it
-    // lists as dead. So a node that was running for this one is only suspected, and can refute it. What is new only
-    // here is not passed on.
+    // Like learn(), for an entry of a peer's full member list. The peer may have been partitioned from a node that it
+    // lists as dead, so a node that is running in the local view is only suspected and can refute that. An entry that
+    // is new only to this node is not gossiped further.
     KVILT_DECL bool learn_from_list(PeerUpdate update, const Learning& at);
 
-    // This node did not get an ack.
+    // Call when a probe of `node` got no ack.
     KVILT_DECL void suspect(NodeId node, const Learning& at);
 
-    // Declares the nodes dead that were suspected for long enough.
+    // Declares nodes dead whose suspicion has timed out.
     KVILT_DECL void end_suspicions(const Learning& at);
     KVILT_DECL std::uint64_t next_suspicion_end_us() const noexcept;
 
-    // Time in which this node could not have heard a refutation does not count.
+    // Extends all timeouts by a period in which the local node could not have received a refutation.
     KVILT_DECL void prolong_suspicions(std::uint64_t us, std::uint64_t now_us) noexcept;
 
-    // ---- choice of nodes; wanted(const PeerState&) says which
+    // ---- peer selection, filtered by wanted(const PeerState&)
 
     template <class Wanted>
     NodeId next_in_turn(GossipRandom& random, Wanted wanted) {
@@ -204,7 +205,7 @@ private:
     NodeId self_;
     std::vector<PeerState> members_{};
     std::size_t running_ = 1;
-    PeerOrder order_{}; // without this node
+    PeerOrder order_{}; // excludes this node
     UpdateQueue news_{};
     std::vector<Suspicion> suspicions_{};
 };

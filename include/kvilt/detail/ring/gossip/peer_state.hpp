@@ -1,4 +1,4 @@
-// What nodes tell one another about a node: its status, and the incarnation in which it had that status.
+// The gossiped state of a node: its status and the incarnation that the status applies to.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -9,16 +9,16 @@
 namespace kvilt::cluster {
 
 enum class PeerStatus : std::uint8_t {
-    unknown, // nobody has mentioned the node
+    unknown, // never heard of
     alive,
-    suspect, // did not answer a probe; it is dead unless it refutes this in time
+    suspect, // failed a probe; declared dead unless it refutes the suspicion in time
     dead,
-    left, // said itself that it stops, or was removed
+    left, // announced its own shutdown, or was removed
 };
 
-// Only the node itself raises its incarnation, to refute what others say about it. Of two states the greater one
-// counts: that of the later incarnation, and within one incarnation the later status. So nodes that have heard the same
-// states believe the same, whatever the order was and however often they heard them.
+// Only the node itself increments its incarnation, in order to refute claims about it. States are ordered by
+// incarnation and then by status, and the greater one wins. Merging is therefore commutative and idempotent: nodes that
+// have received the same states converge, regardless of order and duplicates.
 struct PeerState {
     std::uint64_t incarnation = 0;
     PeerStatus status = PeerStatus::unknown;
@@ -27,7 +27,7 @@ struct PeerState {
     friend auto operator<=>(const PeerState&, const PeerState&) = default;
 };
 
-// A state as one node tells it to another. `by` is the node that suspects, and has no meaning for other states.
+// A state as it is gossiped. `by` is the suspecting node, and is meaningful only for PeerStatus::suspect.
 struct PeerUpdate {
     NodeId node{};
     PeerState state{};

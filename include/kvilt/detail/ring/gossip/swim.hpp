@@ -9,7 +9,7 @@
 
 namespace kvilt::cluster {
 
-// Costs each node the same few packets per interval, regardless of the number of nodes. Thread-safe under
+// Each node sends a small, constant number of packets per interval, regardless of cluster size. Thread-safe under
 // threads::Many; no call waits for the network.
 template <ThreadsTag Threads = threads::One>
 class Swim final : public FailureDetector {
@@ -21,8 +21,7 @@ public:
         return use([&](const SwimProtocol& protocol) { return liveness_of(protocol.state(node).status); });
     }
 
-    // Calls act(protocol) while no other thread uses the protocol, and returns what it returns. Send the packets of an
-    // output only after the call.
+    // Returns act(protocol), called under the mutex. Send any output packets only after the call has returned.
     template <class Act>
     decltype(auto) use(Act act) {
         const std::lock_guard lock(mutex_);

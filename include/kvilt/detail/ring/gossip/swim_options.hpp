@@ -1,4 +1,4 @@
-// Options of the membership protocol, and the formulas that adapt it to the number of nodes.
+// Options of the membership protocol, and the formulas that scale it with the number of nodes.
 // docs/design/scaling.md
 #pragma once
 
@@ -10,9 +10,9 @@
 
 namespace kvilt::cluster {
 
-// 1,000 times the logarithm of `number` to base 10, rounded. In integers, so that every machine gets the same.
+// Returns 1,000 * log10(number), rounded. Uses integer arithmetic so that the result is the same on every machine.
 constexpr std::uint64_t log10_thousandths(std::uint64_t number) noexcept {
-    constexpr std::uint64_t one = std::uint64_t{1} << 31; // of a fixed-point number
+    constexpr std::uint64_t one = std::uint64_t{1} << 31; // 1.0 in fixed point
     std::uint64_t whole = 0;
     for (; number >= 2 * one; ++whole) number >>= 1;
     std::uint64_t rest = std::max<std::uint64_t>(number, 1) * one;
@@ -27,27 +27,26 @@ constexpr std::uint64_t log10_thousandths(std::uint64_t number) noexcept {
     return (log2 * 30'103 / 100 + (std::uint64_t{1} << 19)) >> 20;
 }
 
-// The defaults are those with which HashiCorp's memberlist runs in local networks. All nodes of a ring should have the
-// same options.
+// The defaults match the LAN configuration of HashiCorp's memberlist. All nodes of a ring should use the same options.
 struct SwimOptions {
     // At most 30 days, so that the products below cannot overflow.
     using Interval = Saturated<std::chrono::microseconds, std::int64_t{30} * 24 * 3600 * 1'000'000>;
 
-    std::uint64_t ring = 0;               // packets of other rings are ignored: choose a random number for each ring
-    Interval probe_interval = 1s;         // each node probes another one so often
-    Interval probe_timeout = 500ms;       // if there is no ack by then, others are asked to probe
-    std::size_t helpers = 3;              // so many others
-    Interval gossip_interval = 200ms;     // while there is news, it is sent so often,
-    std::size_t gossip_nodes = 3;         // to so many nodes
-    Interval exchange_interval = 10s;     // so often a node exchanges all that it knows with another one
-    std::size_t packet_bytes_max = 1'400; // fits into one packet of a usual network
-    std::size_t transmissions = 4;        // how often a node tells an update, times log10 of the number of nodes
-    std::size_t suspicion_periods = 4;    // how long a node is suspected at least, times the same logarithm
-    std::size_t suspicion_stretch = 6;    // how much longer if nobody else suspects it
-    std::size_t confirmations = 2;        // so many others must suspect it for the least time to apply
-    std::size_t health_max = 8;           // how much slower a node probes when its own network or processor is bad
+    std::uint64_t ring = 0;               // random ring id; packets from other rings are ignored
+    Interval probe_interval = 1s;         // time between two probes sent by a node
+    Interval probe_timeout = 500ms;       // wait for a direct ack before probing indirectly
+    std::size_t helpers = 3;              // nodes asked to probe indirectly
+    Interval gossip_interval = 200ms;     // time between gossip rounds while updates are pending
+    std::size_t gossip_nodes = 3;         // gossip fanout
+    Interval exchange_interval = 10s;     // time between full state exchanges with a random peer
+    std::size_t packet_bytes_max = 1'400; // fits a typical MTU
+    std::size_t transmissions = 4;        // transmissions per update, multiplied by log10(nodes)
+    std::size_t suspicion_periods = 4;    // minimum suspicion timeout in probe intervals, times log10(nodes)
+    std::size_t suspicion_stretch = 6;    // multiplier of that timeout while no other node confirms
+    std::size_t confirmations = 2;        // confirmations that reduce the timeout to its minimum
+    std::size_t health_max = 8;           // maximum probe slowdown when the local network or CPU is degraded
 
-    // Options with the same proportions, for another interval between probes.
+    // Returns the default options scaled to another probe interval.
     static SwimOptions every(Interval interval) {
         return {.probe_interval = interval,
                 .probe_timeout = interval / 2,
@@ -55,13 +54,13 @@ struct SwimOptions {
                 .exchange_interval = interval * 10};
     }
 
-    // How often each node sends an update.
+    // Returns how many times each node transmits an update.
     std::size_t transmissions_of(std::size_t nodes) const noexcept {
         return std::max<std::size_t>((transmissions * log10_thousandths(nodes + 1) + 999) / 1'000, 1);
     }
 
-    // How long a node stays suspected after `others` have confirmed the first suspicion. Each confirmation shortens the
-    // time, the first ones the most. With too few nodes for the confirmations the least time applies at once.
+    // Returns the suspicion timeout after `others` nodes have confirmed the suspicion. Each confirmation shortens it,
+    // with diminishing effect. A cluster too small to supply the confirmations uses the minimum from the start.
     std::uint64_t suspicion_us(std::size_t nodes, std::size_t others) const noexcept {
         const std::uint64_t scale = std::max<std::uint64_t>(log10_thousandths(nodes), 1'000);
         const std::uint64_t least_us = suspicion_periods * to_us(probe_interval) * scale / 1'000;

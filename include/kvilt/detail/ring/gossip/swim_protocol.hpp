@@ -1,4 +1,4 @@
-// The membership protocol of one node: nodes learn from one another which nodes join, leave, fail and return.
+// One node's side of the membership protocol, through which nodes learn of joins, departures, failures and recoveries.
 // A. Das, I. Gupta, A. Motivala: SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol,
 // 2002; with the additions of Lifeguard (membership.hpp).
 // docs/design/scaling.md
@@ -14,23 +14,23 @@
 
 namespace kvilt::cluster {
 
-// What a call wants to be done, and what the node has learned in it. Calls append to it.
+// Packets to send and membership changes observed. Calls append to it.
 struct SwimOutput {
     struct Packet {
         NodeId to{};
         std::string bytes{};
     };
-    std::vector<Packet> packets{};     // to send; each may be lost, late or arrive twice
-    std::vector<PeerChange> changes{}; // nodes whose status is another one now, in order
+    std::vector<Packet> packets{};     // may be lost, delayed or duplicated
+    std::vector<PeerChange> changes{}; // status changes, in order
 };
 
-// Sends nothing and has no clock: give it the packets that arrive, and call tick() when next_us() has come. Times are
-// those of a monotonic clock. After a pause first give it the packets that have waited. For one thread; see Swim.
+// A state machine without I/O or a clock. Pass it incoming packets, and call tick() once the monotonic clock reaches
+// next_us(). After a pause, deliver the queued packets before calling tick(). Not thread-safe; see Swim.
 //
-// In each interval a node probes another one. If there is no ack it asks others to probe that node, and if they get
-// none either the node is suspected, which everybody hears. The suspected node refutes it by a higher incarnation, or
-// is declared dead after a while. A packet to a node that is thought to be suspect or dead says so. So even a node that
-// everybody thinks dead finds out, and refutes it.
+// In each interval a node probes one peer. Without an ack it asks other nodes to probe the peer indirectly. If that
+// fails too, it marks the peer suspect and gossips the suspicion. The peer either refutes it with a higher incarnation
+// or is declared dead after a timeout. Every packet to a suspect or dead node carries that state, so even a node that
+// everyone considers dead finds out and refutes it.
 class SwimProtocol {
 public:
     // `seed` should differ between nodes and between restarts.
@@ -41,11 +41,11 @@ public:
                                                 1)), // nodes that start together spread their packets
           next_exchange_us_(now_us + random_.below(to_us(options.exchange_interval) + 1)) {}
 
-    // Names nodes that may be running. One that answers tells about all others; until then they are asked again.
+    // Supplies seed nodes. Any seed that answers sends its full member list; until one does, the request is repeated.
     KVILT_DECL void join(std::span<const NodeId> contacts, std::uint64_t now_us);
 
-    // Tells that this node stops. Go on with tick() for some intervals, or until has_news() is false; otherwise the
-    // others find out by probes, and think that it has failed.
+    // Announces that this node is shutting down. Keep calling tick() for a few intervals, or until has_news() is false;
+    // otherwise the peers only notice through probes and conclude that the node has failed.
     KVILT_DECL void leave(std::uint64_t now_us);
 
     // Reports the local health of this node. While it is unhealthy, the node calls itself suspect instead of refuting
@@ -53,53 +53,54 @@ public:
     KVILT_DECL void set_healthy(bool healthy, std::uint64_t now_us);
     bool is_healthy() const noexcept { return members_.own().status != PeerStatus::suspect; }
 
-    // Tells that a dead node will not return, so that nobody asks for it any more.
+    // Announces that a dead node will not return, so that peers stop contacting it.
     KVILT_DECL void remove(NodeId node, std::uint64_t now_us, SwimOutput& output);
 
     KVILT_DECL std::uint64_t next_us() const noexcept;
 
     KVILT_DECL void tick(std::uint64_t now_us, SwimOutput& output);
 
-    // A packet that is damaged or not for this node changes nothing, and old news neither.
+    // Corrupt or misaddressed packets and stale updates have no effect.
     KVILT_DECL void receive(Bytes bytes, std::uint64_t now_us, SwimOutput& output);
 
-    // ---- the version of data that all nodes should agree on, such as the member table of a ring
+    // ---- version of data that all nodes should agree on, such as a ring's member table
 
-    // The node now has this version. All its packets say so: whoever has an older one can get the data from it.
+    // Records that this node has `version`. Every packet advertises it, so a peer with an older version knows where to
+    // fetch the data.
     KVILT_DECL void hold(std::uint64_t version, std::uint64_t now_us);
     struct DataHolder {
         std::uint64_t version = 0;
-        NodeId node = no_node; // the last one that was heard to have it
+        NodeId node = no_node; // the most recent node to advertise it
     };
     DataHolder newest() const noexcept { return newest_; }
 
-    // ---- what is known
+    // ---- local view
 
     PeerState state(NodeId node) const noexcept { return members_.state(node); }
     std::size_t running() const noexcept { return members_.running(); }
     bool has_news() const noexcept { return !members_.news().empty() || version_news_ != 0; }
-    std::size_t health() const noexcept { return health_; }     // 0: good; else the node probes more slowly
-    std::uint64_t refused() const noexcept { return refused_; } // packets
+    std::size_t health() const noexcept { return health_; }     // Lifeguard score: 0 is healthy; higher slows probes
+    std::uint64_t refused() const noexcept { return refused_; } // number of rejected packets
 
 private:
     struct Probe {
-        NodeId target = no_node; // no_node: none is waiting for an ack
+        NodeId target = no_node; // no_node: no probe is outstanding
         std::uint64_t number = 0;
-        std::uint64_t help_us = 0; // when others are asked
+        std::uint64_t help_us = 0; // when the indirect probes start
         bool helped = false;
         std::size_t helpers = 0;
         std::size_t nacks = 0;
 
         bool needs_help() const noexcept { return target != no_node && !helped; }
     };
-    // A probe for another node, which asked for it.
+    // An indirect probe on behalf of another node.
     struct Relay {
         NodeId asker{};
         std::uint64_t asked_number = 0;
         std::uint64_t number = 0;
         std::uint64_t end_us = 0;
     };
-    static constexpr std::size_t relays_max = 256; // more than a ring asks for, unless something floods this node
+    static constexpr std::size_t relays_max = 256; // reached only if this node is being flooded
 
     static bool is_running(const PeerState& member) noexcept { return member.is_running(); }
     static bool is_alive(const PeerState& member) noexcept { return member.status == PeerStatus::alive; }
@@ -107,7 +108,7 @@ private:
 
     KVILT_DECL Membership::Learning at(std::uint64_t now_us, SwimOutput& output) noexcept;
 
-    // When something is due whether or not there is news.
+    // Returns the earliest deadline other than the gossip timer.
     KVILT_DECL std::uint64_t next_timer_us() const noexcept;
 
     // ---- probes
@@ -116,7 +117,7 @@ private:
 
     KVILT_DECL void ask_helpers(SwimOutput& output);
 
-    // If the helpers did not even say that they have no ack, the fault is probably on this side.
+    // Missing nacks from the helpers suggest a local fault, so they worsen the local health score.
     KVILT_DECL void finish_probe(std::uint64_t now_us, SwimOutput& output);
 
     KVILT_DECL void answer(const GossipHeader& header, std::uint64_t now_us, SwimOutput& output);
@@ -128,8 +129,8 @@ private:
 
     void worsen_health(std::size_t by) noexcept { health_ = std::min(health_ + by, options_.health_max - 1); }
 
-    // This node did nothing for a while, up to one interval before its next probe was due. It blames no other node for
-    // acks and refutations that it did not hear.
+    // Handles a local stall, which may have begun up to one interval before the next probe was due. Peers are not
+    // blamed for acks and refutations that this node missed meanwhile.
     KVILT_DECL void forgive_pause(std::uint64_t now_us);
 
     // ---- packets
@@ -138,8 +139,8 @@ private:
 
     KVILT_DECL void gossip(std::uint64_t now_us, SwimOutput& output);
 
-    // Compares all that is known with that of another node, so that no lost packet matters for long. Also with a node
-    // that seems to be dead: after a network cut has ended, somebody must begin to speak.
+    // Membership anti-entropy: compares the full state with a random peer, which bounds the effect of lost packets.
+    // Also contacts a node that appears dead, because otherwise neither side would notice that a partition has healed.
     KVILT_DECL void exchange(std::uint64_t now_us, SwimOutput& output);
     KVILT_DECL void request_members(SwimOutput& output);
 
@@ -151,12 +152,12 @@ private:
     GossipRandom random_;
     Probe probe_{};
     std::vector<Relay> relays_{};
-    std::uint64_t number_; // of the last probe or relay
+    std::uint64_t number_; // sequence number of the latest probe or relay
     std::size_t health_ = 0;
     bool must_join_ = false;
     std::uint64_t held_version_ = 0;
     DataHolder newest_{};
-    std::size_t version_news_ = 0; // how often the version is still told without another reason
+    std::size_t version_news_ = 0; // remaining gossip rounds that advertise the version
     std::uint64_t next_probe_us_;
     std::uint64_t next_exchange_us_;
     std::uint64_t next_gossip_us_ = 0;
