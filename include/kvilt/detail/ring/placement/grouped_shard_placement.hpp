@@ -1,4 +1,4 @@
-// Groups the shards of a ring by their replicas. In a ring with leaders, each group has one leader.
+// Groups the shards of a ring by replica set. In a ring with leaders, each group has one leader.
 // docs/decisions/0045-groups-only-split.md
 #pragma once
 
@@ -15,10 +15,10 @@ namespace kvilt::cluster {
 
 using GroupId = std::uint32_t;
 
-// At first the shards with the same replicas are a group. When the members of the ring change for the first time, each
-// group splits into smaller ones, which then move between nodes as a whole. Both kinds are computed from the partition
-// policy alone. If a shard is split later, the new shard is a group of its own. So every node gives the groups the same
-// numbers. Like ShardPlacement, it is thread-safe except for adopt().
+// Initially, shards with the same replica set form one group. At the first membership change, each group splits into
+// smaller groups, which from then on move between nodes as a whole. Both sets of groups are derived from the partition
+// policy alone, and a shard created by a later split forms its own group, so all nodes assign the same group ids. Like
+// ShardPlacement, thread-safe except for adopt().
 template <PartitionPolicy Partition>
 class GroupedShardPlacement : public ShardPlacement<Partition> {
 public:
@@ -39,8 +39,7 @@ public:
         if constexpr (SplittingMap<Map> || requires(const Map& of) { of.table(); }) split_groups();
     }
 
-    // The present groups have the numbers from begin_group() to before end_group(). All numbers that groups can ever
-    // have are below groups_max().
+    // The current groups are [begin_group(), end_group()). Every group id that can ever exist is below groups_max().
     GroupId begin_group() const noexcept { return begin_; }
     GroupId end_group() const noexcept { return end_; }
     std::size_t groups_max() const noexcept {
@@ -49,20 +48,20 @@ public:
 
     GroupId group_of(ShardId shard) const noexcept { return group_of_[shard]; }
     std::span<const ShardId> shards_of(GroupId group) const noexcept { return groups_[group].shards; } // ascending
-    // Messages about a group carry this shard.
+    // This shard identifies the group in messages.
     ShardId first_shard(GroupId group) const noexcept { return groups_[group].shards.front(); }
     std::span<const NodeId> replicas_of(GroupId group) const noexcept { return this->replicas(first_shard(group)); }
-    // The group that a group was a part of, or the group itself.
+    // Returns the group that `group` was split from, or `group` itself if it is an initial group.
     GroupId former_group(GroupId group) const noexcept { return groups_[group].former; }
 
-    // ---- rings whose members change
+    // ---- membership changes
 
     struct Part {
         GroupId group;
         GroupId of;
     };
-    // The groups of `table` that `before` does not have yet; it is null if a node has recorded no table. Whatever a
-    // group is a part of comes before it.
+    // Returns the groups that exist in `table` but not in `before`, each after its parent. `before` is null if the node
+    // has not recorded a table yet.
     std::vector<Part> new_groups(const MemberTable& table, const MemberTable* before) const {
         std::vector<Part> parts;
         if (before == nullptr)
@@ -73,11 +72,11 @@ public:
                 {static_cast<GroupId>(first_movable_ + first_units_ + at), movable_group_of(table.splits[at].shard)});
         return parts;
     }
-    // Of rings whose members have changed.
+    // Returns the shard's group after the first membership change.
     GroupId movable_group_of(ShardId shard) const noexcept { return first_movable_ + unit_of(shard); }
 
-    // Units are the groups that move between nodes, numbered from 0. These convert a table to one in which each unit is
-    // a shard, and back.
+    // Units are the groups that move between nodes, numbered from 0. by_group() converts a table to one with a shard
+    // per unit, and by_shard() converts it back.
     MemberTable by_group(const MemberTable& table) const {
         MemberTable groups = table;
         groups.replicas.clear();
@@ -138,8 +137,8 @@ public:
     }
 
 private:
-    // A node that joins gets its share to within one group, but each group needs a vote after a restart. Tests have few
-    // shards, and want still fewer groups.
+    // More groups let a joining node get closer to its exact share, but each group needs an election after a restart.
+    // Tests, which have few shards, ask for fewer groups.
     static std::size_t units_wanted() noexcept {
         if constexpr (requires { Partition::units; })
             return Partition::units;
@@ -171,13 +170,13 @@ private:
         first_units_ = groups_.size() - first_movable_;
     }
 
-    std::vector<Group> groups_{}; // the first ones, then the movable ones, and then one for each split
+    std::vector<Group> groups_{}; // initial groups, then movable groups, then one per shard split
     std::vector<GroupId> group_of_{};
-    std::vector<ShardId> unit_of_{}; // for the shards that the ring was made with
+    std::vector<ShardId> unit_of_{}; // indexed by initial shard
     GroupId begin_ = 0;
     GroupId end_ = 0;
     GroupId first_movable_ = 0;
-    std::size_t first_units_ = 0; // how many there are without splits
+    std::size_t first_units_ = 0; // number of units before any shard split
 };
 
 } // namespace kvilt::cluster

@@ -1,4 +1,4 @@
-// Decides which shards two nodes should exchange, so that each node gets its part of the requests.
+// Plans shard swaps between nodes to balance the request load.
 // docs/policies/replication.md
 #pragma once
 
@@ -12,37 +12,37 @@
 
 namespace kvilt::cluster {
 
-// The nodes hold their shares of the shards already, but some shards get more requests than others. So the busiest node
-// gives a hot shard to a quiet one and takes a cool one for it: then both still have as many as before.
+// Shard counts are already balanced, but some shards get more requests than others. The busiest node therefore swaps a
+// hot shard for a cool shard of a quiet node, which leaves both counts unchanged.
 class LoadPlan {
 public:
-    // `load` has a number for each shard, such as its requests a second. No shard may be moving.
+    // `load` has one entry per shard, for example requests per second. No shard may be moving.
     KVILT_DECL LoadPlan(MemberTable table, std::vector<double> load);
 
-    // What an average node gets, with a capacity of 1.
+    // Returns the mean load per unit of capacity.
     KVILT_DECL double mean() const noexcept;
-    // How many times as much as an average node the busiest one gets, for its capacity.
+    // Returns the busiest node's load per unit of capacity, relative to the mean.
     KVILT_DECL double imbalance() const noexcept;
 
-    // Returns both moves of the exchange that helps most, and counts them as made. Returns nothing if none helps.
+    // Returns the two moves of the best swap and applies them to the plan. Returns no moves if no swap helps.
     KVILT_DECL std::vector<ShardMove> next_exchange();
 
 private:
-    // An exchange copies two shards, so it must be worth that: this part of the mean load.
+    // Minimum gain, as a fraction of the mean load, that justifies copying two shards.
     static constexpr double gain_min = 0.05;
 
     KVILT_DECL double load_of(NodeId node) const noexcept;
     KVILT_DECL std::vector<NodeId> by_load() const;
 
-    // The shards that only one of the nodes has, and that the other one may take without replicas coming closer.
+    // Returns the shards that `from` has and `to` lacks, and that can move without reducing site or rack diversity.
     KVILT_DECL std::vector<ShardId> to_give(NodeId from, NodeId to) const;
 
-    // Returns two equal numbers if no exchange is worth it.
+    // Returns two equal ids if no swap is worthwhile.
     KVILT_DECL std::pair<ShardId, ShardId> best_exchange(NodeId busy, NodeId quiet) const;
 
     MemberTable table_;
     std::vector<double> load_;     // by shard
-    std::vector<double> of_nodes_; // by number
+    std::vector<double> of_nodes_; // load by node number
 };
 
 } // namespace kvilt::cluster

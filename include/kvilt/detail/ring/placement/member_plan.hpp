@@ -14,18 +14,18 @@
 
 namespace kvilt::cluster {
 
-// What an operator wants to change.
+// A change requested by an operator.
 struct MemberChange {
     enum class Kind : std::uint8_t {
-        none,    // only continue with the moves
-        join,    // the node runs already, is empty, and has a number that no node has had
-        leave,   // the node serves its shards until others have them
+        none,    // only continue the pending moves
+        join,    // the node is already running, is empty, and has a number that was never used
+        leave,   // the node serves its shards until they have moved
         remove,  // the node is dead: it must never answer again
-        specify, // the node gets another capacity, rack or site
+        specify, // changes the node's capacity, rack or site
         replace, // the node is down, and will start with an empty disk in the directory of `spec`
-        split,   // new shards begin with `keys`; see ShardPlacement::splits_at() for `splits`
-        move,    // the replicas of `moves` move, one after the other
-        copies,  // each shard gets `copies` replicas. No node has had the number of `node`, nor a greater one
+        split,   // new shards start at `keys`; see ShardPlacement::splits_at() for `splits`
+        move,    // performs `moves`, one at a time
+        copies,  // sets the replication factor to `copies`; node numbers from `node` upward are unused
     };
     Kind kind = Kind::none;
     NodeId node = no_node;
@@ -36,38 +36,38 @@ struct MemberChange {
     std::size_t copies = 0;
 };
 
-// How near other replicas are to a node: how many are on its site, and how many of them in its rack.
+// Number of other replicas that share a node's failure domains: its site, and within the site its rack.
 struct Neighbours {
     std::size_t on_site = 0;
     std::size_t in_rack = 0;
     friend auto operator<=>(const Neighbours&, const Neighbours&) = default;
 };
 
-// Of `node`, if it had the replica of `from`.
+// Returns the neighbours that `node` would have if it took over the replica on `from`.
 KVILT_DECL Neighbours neighbours(const MemberTable& table, std::span<const NodeId> replicas, NodeId from, NodeId node);
 
-// Computes moves from a table alone, so that a change can be continued from any point. Each node should hold replicas
-// in proportion to its capacity; only nodes that have too many give some away, and only nodes that have too few get
-// some. So a join moves the share of the new node and nothing else, and a leave that of the leaving node.
+// Computes moves from the table alone, so that an interrupted change can resume at any point. Each node's target
+// replica count is proportional to its capacity, and replicas move only from nodes above their target to nodes below
+// it. A join therefore moves only the new node's share, and a leave only the leaving node's.
 class MovePlan {
 public:
     KVILT_DECL explicit MovePlan(const MemberTable& table);
 
-    // At most one for each shard, ascending. There may be more to move afterwards.
+    // At most one move per shard, in ascending order. Further moves may be needed afterwards.
     const std::vector<ShardMove>& moves() const noexcept { return moves_; }
 
 private:
     bool present(std::size_t node) const noexcept { return table_.members[node].state == MemberState::present; }
     KVILT_DECL std::ptrdiff_t surplus(std::size_t node) const noexcept;
 
-    // In proportion to the capacities, but no node can have more than one replica of each shard. Of nodes with equal
-    // claims to what remains, the one with the highest load keeps it, so that nothing moves without need.
+    // Computes targets proportional to capacity, capped at one replica per shard. The rounding remainder goes to the
+    // nodes with the largest surplus, which avoids needless moves.
     KVILT_DECL void compute_wanted();
     KVILT_DECL double capacity_of(const std::vector<std::size_t>& nodes) const noexcept;
 
-    // Moves the replica that most needs to move, of those that another node can take. A dead one comes first: a leaving
-    // node may have the only copy of a write that the dead one had acknowledged, too, and a receiver in a ring with
-    // leaders does not ask its source.
+    // Plans the most urgent move among the shard's replicas for which there is a receiver. Dead replicas come first: a
+    // leaving node may hold the only remaining copy of a write that the dead node also acknowledged, and in a ring with
+    // leaders the receiver does not read from its source.
     KVILT_DECL void plan(ShardId shard);
 
     KVILT_DECL bool needs_more(NodeId a, NodeId b) const noexcept;
@@ -85,48 +85,50 @@ private:
     std::vector<ShardMove> moves_{};
 };
 
-// Lets `to` take the place of `from`. The table must not list a move of this shard.
+// Replaces `from` with `to` and records the move. The table must not already list a move of this shard.
 KVILT_DECL void list_move(MemberTable& table, const ShardMove& move);
 
-// Lists up to `moves_max` of the planned moves in a table that lists none. No node is both source and receiver, so that
-// all sources can learn the table before the first receiver does.
+// Adds up to `moves_max` planned moves to a table that has none. No node is both a source and a receiver, so all
+// sources can learn the table before any receiver does.
 KVILT_DECL void begin_moves(MemberTable& table, std::size_t moves_max);
 
-// Call it when every receiver has all data: the sources may drop it.
+// Commits the moves. Call once every receiver has all the data; the sources may then drop it.
 KVILT_DECL void end_moves(MemberTable& table);
 
-// In a ring with leaders a receiver counts for nothing before the moves have ended, so they can be undone until then.
-// Call it if `node` has lost its data or is dead, for the shards that it takes part in. A dead source becomes a replica
-// again, too: its shard moves again later.
+// Rolls back the moves of the shards that `node` takes part in. Call when it is dead or has lost its data. This is safe
+// in a ring with leaders, where a receiver does not count until its move commits. A dead source also becomes a replica
+// again, and its shard is moved later.
 KVILT_DECL void undo_moves(MemberTable& table, NodeId node);
 
 namespace detail {
 
-// What a dead node was to receive goes back to the source, which lacks the writes since then.
+// Reverses the moves to a dead node. The original source becomes the receiver, since it lacks the writes made since the
+// move began.
 KVILT_DECL void give_back(MemberTable& table, NodeId dead);
 
 KVILT_DECL Result<void> split(const MemberChange& change, MemberTable& table);
 
-// Lists the first of the moves that has yet to be made. Afterwards the next one can follow. A dead replica of its shard
-// is replaced before: see MovePlan::plan().
+// Lists the first outstanding move of `change`; the next can follow once it is complete. A dead replica of the shard is
+// replaced first: see MovePlan::plan().
 KVILT_DECL Result<void> move_next(const MemberChange& change, MemberTable& table);
 
-// Each shard keeps the replicas that are farthest from the others, and of these the ones on the nodes with the least
-// load. Nodes that are dead or leaving lose theirs first.
+// Lowers the replication factor. Replicas on dead or leaving nodes are dropped first. Otherwise each shard keeps the
+// replicas that share the fewest failure domains, and among those the ones on the least loaded nodes.
 KVILT_DECL void drop_replicas(MemberTable& table, std::size_t copies);
 
-// The new replicas belong to dead nodes at first. So other nodes take their place, as when a node has died.
+// Raises the replication factor. The new replicas are assigned to dead placeholder nodes, so the ordinary replacement
+// of dead nodes moves them to live ones.
 KVILT_DECL void add_replicas(MemberTable& table, std::size_t copies, NodeId fresh);
 
 } // namespace detail
 
-// Whether the table has all of a change that apply() has entered.
+// Returns whether the table reflects all of a change that apply() has started.
 KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table) noexcept;
 
-// Enters a change in the table. Errc::invalid_argument. A change that the table has already succeeds.
+// Applies a change to the table. Idempotent. Returns Errc::invalid_argument if the change is not allowed.
 KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table);
 
-// How many replicas have yet to move until each node has its share.
+// Returns the number of replicas that must still move before every node has its share.
 template <class Placement>
 std::uint64_t remaining_moves(const Placement& placement) {
     const MemberTable table = placement.members();

@@ -153,7 +153,7 @@ namespace kvilt::cluster::detail {
 KVILT_DECL void give_back(MemberTable& table, NodeId dead) {
     std::erase_if(table.moves, [&](ShardMove& move) {
         if (move.to != dead) return false;
-        if (!table.is_member(move.from)) return true; // dead, too: the shard moves again later
+        if (!table.is_member(move.from)) return true; // the source is dead too: the shard moves again later
         for (std::size_t at = move.shard * table.copies;; ++at)
             if (table.replicas[at] == dead) {
                 table.replicas[at] = move.from;

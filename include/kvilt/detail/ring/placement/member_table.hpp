@@ -1,5 +1,5 @@
-// The members of a ring that has changed: all nodes that it ever had, the replicas of each shard, and the shards that
-// are moving.
+// The member table of a ring whose membership has changed: every node that it ever had, the replicas of each shard, and
+// the moves in progress.
 // docs/decisions/0042-a-shard-moves-by-a-fence.md
 #pragma once
 
@@ -19,10 +19,10 @@ namespace kvilt::cluster {
 
 enum class MemberState : std::uint8_t {
     present,
-    leaving, // its shards move to other nodes; until then it serves them
-    dead,    // it will never answer again; its shards move, but it cannot send them
-    gone,    // it has no shard any more
-    unused,  // no node ever had this number: the store's own coordinator has it
+    leaving, // serves its shards until they have moved to other nodes
+    dead,    // will never answer again; its shards move, but it cannot supply their data
+    gone,    // no longer holds any shard
+    unused,  // never assigned to a node: the store's own coordinator uses this number
 };
 
 // `to` has taken the place of `from` in the replicas of `shard`, but may still lack data that `from` has.
@@ -33,8 +33,8 @@ struct ShardMove {
     friend bool operator==(const ShardMove&, const ShardMove&) = default;
 };
 
-// A plain value. A ring that has never changed has no table: its partition policy computes the replicas. Each node
-// keeps the latest table that it knows; the one with the highest version is valid.
+// A plain value. A ring whose membership has never changed has no table; its partition policy computes the replicas.
+// Each node keeps the latest table that it has seen, and the highest version is authoritative.
 struct MemberTable {
     struct Member {
         NodeSpec spec{};
@@ -42,18 +42,18 @@ struct MemberTable {
     };
 
     std::uint64_t version = 0;       // the fence epoch that began with this table; 0: there is no table
-    std::uint64_t moves_version = 0; // the version in which the present moves were first listed
+    std::uint64_t moves_version = 0; // the version that first listed the current moves
     std::size_t copies = 1;
-    std::vector<Member> members{};    // the index is the number of the node, which is never used again
-    std::vector<NodeId> replicas{};   // `copies` for each shard
-    std::vector<ShardMove> moves{};   // at most one for each shard, ascending
-    std::vector<ShardSplit> splits{}; // in the order in which they were made
+    std::vector<Member> members{};    // indexed by node number; numbers are never reused
+    std::vector<NodeId> replicas{};   // `copies` entries per shard
+    std::vector<ShardMove> moves{};   // at most one per shard, ascending
+    std::vector<ShardSplit> splits{}; // oldest first
 
     std::size_t shards() const noexcept { return replicas.size() / copies; }
     std::span<const NodeId> replicas_of(ShardId shard) const noexcept {
         return {replicas.data() + shard * copies, copies};
     }
-    // The shard with a number below `shards_then` that once had the keys of this one.
+    // Returns the ancestor that held the keys of `shard` when the ring had `shards_then` shards.
     ShardId origin(ShardId shard, std::size_t shards_then) const noexcept {
         while (shard >= shards_then) shard = splits[shard - (shards() - splits.size())].shard;
         return shard;
@@ -67,13 +67,13 @@ struct MemberTable {
                                          [](const ShardMove& move, ShardId wanted) { return move.shard < wanted; });
         return at != moves.end() && at->shard == shard ? &*at : nullptr;
     }
-    // Whether the node has the data of the shard: as a replica, or because another node still takes the data from it.
+    // Returns whether the node stores the shard, as a replica or as the source of a move.
     bool holds(ShardId shard, NodeId node) const noexcept {
         if (is_replica(shard, node)) return true;
         const ShardMove* const move = move_of(shard);
         return move != nullptr && move->from == node;
     }
-    // Whether the node takes part in the ring, and so must know every table.
+    // Returns whether the node takes part in the ring, and so must learn every table.
     bool is_member(NodeId node) const noexcept {
         if (node.number >= members.size()) return false;
         const MemberState state = members[node.number].state;
@@ -83,17 +83,17 @@ struct MemberTable {
     // docs/formats/stamps.md
     KVILT_DECL std::string text() const;
 
-    // Returns nothing if the text is malformed or contradicts itself.
+    // Returns nullopt if the encoding is malformed or inconsistent.
     KVILT_DECL static std::optional<MemberTable> read(Bytes text);
 
 private:
-    static constexpr std::size_t copies_max = 16; // as replication::Quorum
+    static constexpr std::size_t copies_max = 16; // matches replication::Quorum
     static constexpr double capacity_max = 1e100; // sums of capacities stay finite
 
     KVILT_DECL static NodeId read_node(coding::Reader& reader) noexcept;
 
-    // Each shard has different replicas, which are nodes that may have data; the receiver of a move is one of them, and
-    // its source is none.
+    // Checks that each shard's replicas are distinct nodes that may hold data, and that each move's receiver is a
+    // replica while its source is not.
     KVILT_DECL bool is_consistent() const noexcept;
     bool may_hold(NodeId node) const noexcept {
         return is_member(node) || (node.number < members.size() && members[node.number].state == MemberState::dead);

@@ -1,4 +1,4 @@
-// The replicas of each shard, computed once from the partition policy, or taken from a table of the ring's members.
+// Maps shards to replicas. The mapping is computed once from the partition policy, or taken from the member table.
 #pragma once
 
 #include <kvilt/detail/core/row_key.hpp>
@@ -14,35 +14,36 @@
 
 namespace kvilt::cluster {
 
-// Whether shards can be split while a ring is in use.
+// A partition map whose shards can be split while the ring is in use.
 template <class Map>
 concept SplittingMap = requires(Map& map, std::string key, std::size_t place) {
     map.split(std::move(key));
     { map.shard_at(place) } -> std::same_as<ShardId>;
 };
 
-// The part of a placement that does not depend on the partition policy. Code that needs no more is compiled once for
-// all partition policies.
+// The policy-independent part of a placement. Code that needs only this part is compiled once for all partition
+// policies.
 class PlacementBase {
 public:
     std::size_t shards() const noexcept { return shards_; }
     PlacementVersion placement_version() const noexcept { return placement_version_; }
     std::uint64_t members_version() const noexcept { return table_.version; }
-    // Replicas of each shard. Only while a ring is opened, these may be others than the program wants.
+    // The replication factor. It can differ from the program's only while the ring is being opened.
     std::size_t copies() const noexcept { return table_.copies; }
 
-    // All node numbers are below this one. In a ring whose members have changed, some belong to no node: ask
-    // is_member().
+    // Returns an upper bound on node numbers. After a membership change, some numbers below it are not in use; check
+    // with is_member().
     std::size_t nodes() const noexcept { return table_.version == 0 ? first_nodes_ : table_.members.size(); }
     bool is_member(NodeId node) const noexcept {
         return table_.version == 0 ? node.number < first_nodes_ : table_.is_member(node);
     }
 
-    // The nodes that hold a copy of the shard, the first choice first.
+    // Returns the shard's replicas in preference order.
     std::span<const NodeId> replicas(ShardId shard) const noexcept { return table_.replicas_of(shard); }
     bool is_replica(ShardId shard, NodeId node) const noexcept { return table_.is_replica(shard, node); }
 
-    // Whether shards are moving, whether the node has the data of a shard, and whether it may still lack some.
+    // is_moving(): some move is in progress. holds(): the node stores the shard, as a replica or as the source of a
+    // move. may_lack(): the node is still receiving the shard.
     bool is_moving() const noexcept { return !table_.moves.empty(); }
     bool holds(ShardId shard, NodeId node) const noexcept { return table_.holds(shard, node); }
     bool may_lack(ShardId shard, NodeId node) const noexcept {
@@ -52,13 +53,13 @@ public:
         return move != nullptr && move->to == node;
     }
 
-    // How many replicas have all data of the shard, as far as they are running. The others died, or still receive it.
+    // Counts the shard's replicas that are neither dead nor still receiving it. They are not necessarily up.
     std::size_t complete_replicas(ShardId shard) const noexcept {
         std::size_t count = 0;
         for (const NodeId replica : replicas(shard)) count += is_member(replica) && !may_lack(shard, replica);
         return count;
     }
-    // How many shards have a dead replica, or one that takes the place of a dead one and may lack data.
+    // Counts the shards that have a dead replica, or whose replacement for a dead replica may still lack data.
     std::size_t shards_with_dead_replicas() const noexcept {
         std::size_t count = 0;
         for (ShardId shard = 0; table_.version != 0 && shard < shards(); ++shard) {
@@ -70,7 +71,7 @@ public:
         return count;
     }
 
-    // The shards whose data both nodes have, ascending.
+    // Returns the shards that both nodes hold, in ascending order.
     std::vector<ShardId> common(NodeId a, NodeId b) const {
         std::vector<ShardId> shards;
         for (ShardId shard = 0; shard < shards_; ++shard)
@@ -82,9 +83,9 @@ protected:
     PlacementBase(std::size_t first_nodes, std::size_t shards, PlacementVersion version)
         : placement_version_(version), first_nodes_(first_nodes), shards_(shards) {}
 
-    MemberTable table_{}; // version 0, with no members, if the partition policy has computed the replicas
+    MemberTable table_{}; // version 0 and no members if the partition policy computed the replicas
     PlacementVersion placement_version_;
-    std::size_t first_nodes_; // that the partition policy names
+    std::size_t first_nodes_; // number of nodes that the partition policy lists
     std::size_t shards_;
 };
 
@@ -93,13 +94,14 @@ template <PartitionPolicy Partition>
 class ShardPlacement : public PlacementBase {
 public:
     using Map = typename Partition::Map;
-    // Whether a ring may be opened with another number of replicas than before: its layout must tell its first nodes.
+    // Whether the ring can be reopened with another replication factor. The stored layout must record the initial
+    // nodes.
     static constexpr bool copies_can_change = requires(std::string_view layout) { Map::nodes_of(layout); };
 
     ShardPlacement(Map map, std::size_t copies)
         : PlacementBase(map.nodes().size(), map.shards(), map.placement_version()), map_(std::move(map)),
           stored_shards_(map_.shards()) {
-        table_.copies = std::min(copies, map_.nodes().size()); // the ring may have fewer nodes than a program wants
+        table_.copies = std::min(copies, map_.nodes().size()); // the ring may have fewer nodes than `copies`
         std::vector<NodeId> order;
         for (ShardId shard = 0; shard < map_.shards(); ++shard) {
             map_.preference_list(shard, order);
@@ -112,11 +114,11 @@ public:
     std::size_t shards() const noexcept { return map_.shards(); } // a constant for most partition policies
     ShardId shard_of(Bytes key) const { return map_.shard_of(placed_part(key)); }
 
-    // The number that the stored keys of a shard begin with.
+    // Returns the prefix number of the shard's stored keys.
     ShardId stored_number(ShardId shard) const noexcept { return stored_shards_.number(shard); }
 
-    // All other nodes, in the order in which they take the place of a replica that cannot be reached. A node that
-    // leaves takes no more hints.
+    // Returns the non-replica nodes in the order in which they stand in for an unreachable replica. A leaving node
+    // accepts no more hints, so it is omitted.
     std::vector<NodeId> fallback_nodes(ShardId shard) const {
         std::vector<NodeId> order;
         if (table_.version == 0) {
@@ -133,9 +135,9 @@ public:
         return order;
     }
 
-    // ---- shards in the order of their keys, if the partition policy keeps that order
+    // ---- shards in key order, for order-preserving partition policies
 
-    // Places count from 0. A shard that is split keeps its first key and its number.
+    // A shard's place is its zero-based index in key order. A shard that is split keeps its first key and its id.
     ShardId shard_at(std::size_t place) const noexcept {
         if constexpr (SplittingMap<Map>)
             return map_.shard_at(place);
@@ -151,13 +153,12 @@ public:
             return shard;
         }
     }
-    // The first and the last place at which there can be keys from `from` on, and below `to`. An empty `to` is above
-    // all keys.
+    // Return the first and the last place that can hold keys in [from, to). An empty `to` means no upper bound.
     std::size_t first_place(Bytes from) const noexcept {
         if constexpr (SplittingMap<Map>) {
             std::size_t place = map_.place_of(from);
-            // A row is placed by the first bytes of its key. These may be below the first key of a shard although the
-            // whole key is above it. Only the options can have such splits.
+            // A row is placed by a prefix of its key, which can sort below a shard's first key even though the full key
+            // sorts above it. Only split points given in the options can cause this.
             while (map_.first_key_at(place).starts_with(table_marker) && map_.is_of_options(map_.shard_at(place)))
                 --place;
             return place;
@@ -175,28 +176,28 @@ public:
         return place;
     }
 
-    // ---- rings whose members change
+    // ---- membership changes
 
-    // The present table; its version is 0 if the members have never changed.
+    // Returns the current member table. Its version is 0 if the membership has never changed.
     MemberTable members() const {
         MemberTable table = table_;
         if (table.version == 0)
             for (const NodeSpec& node : map_.nodes()) table.members.push_back({node, MemberState::present});
         return table;
     }
-    // Whether the partition policy had given the shard to this node, before the first table.
+    // Returns whether the partition policy assigned the shard to `node`, before there was a member table.
     bool was_first_replica(ShardId shard, NodeId node) const {
         std::vector<NodeId> order;
         map_.preference_list(shard, order);
         const auto end = order.begin() + static_cast<std::ptrdiff_t>(table_.copies);
         return std::find(order.begin(), end, node) != end;
     }
-    // Whether the table can belong to this ring.
+    // Returns whether the table is compatible with this ring.
     bool accepts(const MemberTable& table) const noexcept {
         return (copies_can_change || table.copies == table_.copies) && table.members.size() >= map_.nodes().size() &&
                table.shards() - table.splits.size() == first_shards() && (SplittingMap<Map> || table.splits.empty());
     }
-    // Takes the table if it is newer than the present one.
+    // Installs the table if it is newer than the current one.
     void adopt(const MemberTable& table) {
         if (table.version <= table_.version) return;
         for (std::size_t at = table_.splits.size(); at < table.splits.size(); ++at) {
@@ -207,15 +208,15 @@ public:
         shards_ = map_.shards();
         placement_version_ = version_of(table);
     }
-    // Differs from the versions of partition policies, which count from 0.
+    // The high bit keeps the result distinct from the versions of partition policies, which count from 0.
     static PlacementVersion version_of(const MemberTable& table) noexcept {
         return table.version | PlacementVersion{1} << 63;
     }
 
-    // How many shards the ring was made with, and the splits since then, the oldest first.
+    // The number of shards at creation, and the splits since then, oldest first.
     std::size_t first_shards() const noexcept { return shards() - table_.splits.size(); }
     const std::vector<ShardSplit>& splits() const noexcept { return table_.splits; }
-    // What must be split, beginning with this table, so that a shard begins with each of the keys.
+    // Returns the splits to add to `table` so that each of `keys` is the first key of a shard.
     std::vector<ShardSplit> splits_at(const MemberTable& table, const std::vector<std::string>& keys) const
         requires SplittingMap<Map>
     {
@@ -232,7 +233,7 @@ public:
     }
 
 protected:
-    // With other replicas than the first nodes of the partition policy: `copies` for each shard.
+    // Uses explicit replicas, `copies` per shard, instead of the head of each preference list.
     ShardPlacement(Map map, std::size_t copies, std::vector<NodeId> replicas)
         : PlacementBase(map.nodes().size(), map.shards(), map.placement_version()), map_(std::move(map)),
           stored_shards_(map_.shards()) {

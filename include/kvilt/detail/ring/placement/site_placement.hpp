@@ -1,4 +1,4 @@
-// The replicas of each shard in a ring with several sites that accept writes on their own.
+// Replica placement for a multi-leader ring, in which each site accepts writes independently.
 // docs/decisions/0048-each-site-accepts-writes.md
 #pragma once
 
@@ -12,9 +12,9 @@
 
 namespace kvilt::cluster {
 
-// Each shard has equally many replicas at each site: first those of site 0, then those of site 1, and so on. Sites are
-// numbered in the order in which the list of nodes names them. At each site, the replicas are those that come first in
-// the order of the partition policy, in different racks if there are enough.
+// Each shard has the same number of replicas at every site, listed site by site. Sites are numbered in order of first
+// appearance in the node list. Within a site, replicas are chosen in preference order, in different racks where
+// possible.
 template <PartitionPolicy Partition, std::size_t sites>
 class SitePlacement : public ShardPlacement<Partition> {
 public:
@@ -23,7 +23,7 @@ public:
 
     SitePlacement(const Map& map, std::size_t copies) : SitePlacement(map, copies, number_sites(map.nodes())) {}
 
-    // `of_others` is the site of coordinators that are no nodes; empty: site 0.
+    // `of_others` names the site of coordinators that are not nodes. If it is empty, they belong to site 0.
     std::size_t site_of(NodeId node, const std::string& of_others = {}) const noexcept {
         if (node.number < site_of_.size()) return site_of_[node.number];
         std::uint32_t number = 0;
@@ -76,7 +76,7 @@ private:
         return replicas;
     }
 
-    std::vector<std::size_t> site_of_; // for each node
+    std::vector<std::size_t> site_of_; // indexed by node number
 };
 
 template <PartitionPolicy Partition, ReplicationPolicy Replication>
