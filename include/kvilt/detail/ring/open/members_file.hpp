@@ -1,5 +1,5 @@
-// A copy of the table of members in the store's own directory. At opening it leads to nodes that joined later, even if
-// all first nodes have left.
+// A copy of the member table in the store's own directory. It lets open() find nodes that joined later, even if all of
+// the initial nodes have left.
 // docs/formats/stamps.md
 #pragma once
 
@@ -15,15 +15,16 @@
 
 namespace kvilt::cluster {
 
-// One file for each table, whose name ends with the table's version. The former file is removed when the new one is
+// Each table is written to a new file whose name ends in its version. The previous file is removed once the new one is
 // durable.
 class MembersFile {
 public:
     MembersFile(FileSystem& files, std::string directory, std::uint64_t seed = 0)
         : files_(files), directory_(std::move(directory)), seed_(seed) {}
 
-    // What a node that leaves puts into its directory, if that is not below the store's. If the store's directory is
-    // lost, this file leads from the former nodes to the present ones. It is invalid for a store in another directory.
+    // Returns the file that a departing node leaves in its directory, unless that directory is below the store's. If
+    // the store's directory is lost, the file leads from the departed nodes to the current ones. Its checksum is seeded
+    // with the store's path, so it is invalid for a store elsewhere.
     KVILT_DECL static MembersFile of_former_node(FileSystem& files, const std::string& directory,
                                                  const std::string& store);
     static bool is_its_name(const std::string& name) noexcept { return name.starts_with(prefix); }
@@ -41,11 +42,11 @@ private:
 
     KVILT_DECL std::optional<MemberTable> read(const std::string& path) const;
 
-    static constexpr std::uint64_t bytes_max = 64 << 20; // no table is that large
+    static constexpr std::uint64_t bytes_max = 64 << 20; // larger than any valid table
 
     FileSystem& files_;
     std::string directory_;
-    std::uint64_t seed_; // of the checksum
+    std::uint64_t seed_; // checksum seed
 };
 
 } // namespace kvilt::cluster

@@ -15,7 +15,7 @@ KVILT_DECL Result<std::optional<MemberTable>> MembersFile::read() const {
     KVILT_TRY_ASSIGN(names, files_.list(directory_));
     for (const std::string& name : names) {
         if (!is_its_name(name)) continue;
-        auto table = read(directory_ + "/" + name); // a crash may have left a part of a file
+        auto table = read(directory_ + "/" + name); // a crash may have left a partial file
         if (table && (!latest || table->version > latest->version)) latest = std::move(table);
     }
     return latest;
@@ -25,7 +25,7 @@ KVILT_DECL Result<void> MembersFile::write(const MemberTable& table) const {
     const std::string name = name_of(table);
     const std::string path = directory_ + "/" + name;
     KVILT_TRY_ASSIGN(names, files_.list(directory_));
-    const bool there = std::find(names.begin(), names.end(), name) != names.end(); // after an error
+    const bool there = std::find(names.begin(), names.end(), name) != names.end(); // left by a failed attempt
     const bool complete = there && read(path);
     if (there && !complete) KVILT_TRY(files_.remove(path));
     KVILT_TRY_ASSIGN(file, files_.open(path, complete ? OpenMode::write : OpenMode::create));

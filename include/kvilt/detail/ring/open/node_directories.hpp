@@ -1,4 +1,5 @@
-// Where the nodes of a ring are: below the store's directory, or where the user or the table of members says.
+// Locates the directories of a ring's nodes: below the store's directory, or where the options or the member table put
+// them.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -16,21 +17,22 @@
 
 namespace kvilt::cluster {
 
-// Absolute paths, one for each node. The file system must outlive them.
+// Holds one absolute path per node. The file system must outlive this object.
 class NodeDirectories {
 public:
-    NodeDirectories() = default; // for rings in memory
-    // `ring` is the identity in the manifest of the store's directory, or 0 if that has none.
+    NodeDirectories() = default; // for in-memory rings
+    // `ring` is the identity in the store directory's manifest, or 0 if there is no manifest.
     NodeDirectories(FileSystem& files, std::string store, std::uint64_t ring)
         : files_(&files), store_(std::move(store)), ring_(ring) {}
 
     const std::string& of(NodeId node) const noexcept { return paths_[node.number]; }
     engine::NodeOwner owner(NodeId node) const { return {*files_, store_, ring_, of(node)}; }
     const std::vector<std::string>& all() const noexcept { return paths_; }
-    // In the table of members, "./" is the store's directory.
+    // In the member table, "./" stands for the store's directory.
     KVILT_DECL std::string path_of(NodeId node, const NodeSpec& spec) const;
-    // The path that the table keeps for a directory that the user has named. So a ring finds its nodes from any working
-    // directory, and takes those below its own directory with it if that is moved or copied.
+    // Converts a user-supplied directory to the form kept in the member table: absolute, or relative to the store's
+    // directory if it lies below it. The ring then finds its nodes from any working directory, and nodes below the
+    // store's directory follow it when it is moved or copied.
     KVILT_DECL std::string kept_path(const std::string& of_user) const;
     KVILT_DECL NodeList with_kept_paths(const NodeList& of_user) const;
 
@@ -42,8 +44,9 @@ public:
     }
     KVILT_DECL void set(NodeId node, const NodeSpec& spec);
 
-    // If the store's directory is lost, the nodes that it was made with may have left since, and so may later ones. The
-    // placement adopts the latest table that they have left behind. Returns the file with that table, or an empty path.
+    // Recovers the membership after the store's directory was lost. The initial nodes, and later ones too, may have
+    // left the ring, so the placement adopts the latest table that departed nodes left behind. Returns the path of that
+    // table's file, or an empty string.
     template <class Placement>
     std::string follow_former_nodes(Placement& placement) {
         std::string found;
@@ -61,12 +64,12 @@ public:
         return found;
     }
 
-    // A restored backup has all nodes below the store's directory, and no file of members. The table still names the
-    // directories that they came from, which may be in use.
+    // A restored backup has all nodes below the store's directory and no members file. Its table still names the
+    // original directories, which may be in use, so the restored ones take precedence.
     KVILT_DECL void prefer_nodes_below(MemberTable& table) const;
 
-    // Another member whose directory is the same as that of `node`, or inside it, or around it; else no_node. The user
-    // may have named any directory for it.
+    // Returns another member whose directory equals, contains or lies inside the directory of `node`, or no_node. This
+    // is possible because users can choose any directory.
     template <class Placement>
     NodeId neighbour(NodeId node, const Placement& placement) const {
         for (std::uint32_t other = 0; other < std::min(paths_.size(), placement.nodes()); ++other)
@@ -78,20 +81,20 @@ public:
 
     KVILT_DECL bool has_manifest(const std::string& directory) const;
 
-    // Whether a new node can have the directory, because it is empty, or has only what a former node has left there.
+    // Returns whether a new node may use the directory: it is empty, or holds only what a departed node leaves behind.
     KVILT_DECL Result<bool> is_free(NodeId node) const;
-    // Call it before a node of a ring that is not new creates its directory. Errc::not_found: its disk may not be
-    // mounted.
+    // Call before a node of an existing ring creates its directory. Returns Errc::not_found if the parent directory is
+    // missing, which may mean that the disk is not mounted.
     KVILT_DECL Result<void> check_parent(NodeId node) const;
 
-    // Other files and directories stay: a node may be at the root of a disk. Returns Errc::locked, and removes nothing,
-    // if another store has the directory open.
+    // Removes only the node's own files, because its directory may be the root of a disk. Returns Errc::locked, and
+    // removes nothing, if another store has the directory open.
     KVILT_DECL Result<void> remove_files(NodeId node) const;
-    // The same for a node that has left. It leaves a file that names the present members.
+    // Overload for a node that has left the ring. Leaves behind a file that lists the current members.
     KVILT_DECL Result<void> remove_files(NodeId node, const MemberTable& table) const;
 
 private:
-    // All names that an engine gives to its files. Some have a suffix for a moment.
+    // Matches every file name that an engine uses, including those with a temporary suffix.
     KVILT_DECL static bool is_file_of_node(const std::string& name) noexcept;
 
     FileSystem* files_ = nullptr;

@@ -45,7 +45,7 @@ KVILT_DECL Result<bool> NodeDirectories::is_free(NodeId node) const {
     KVILT_TRY_ASSIGN(names, files_->list(of(node)));
     return std::all_of(names.begin(), names.end(), [](const std::string& name) {
         return MembersFile::is_its_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
-               name == "LOCK" ||     // which opening leaves in an empty directory
+               name == "LOCK" ||     // left in an empty directory by a failed open
                name == "lost+found"; // at the root of a disk
     });
 }

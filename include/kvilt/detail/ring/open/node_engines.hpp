@@ -28,22 +28,22 @@ public:
 
     const Environment& environment() const noexcept { return environment_; }
 
-    // The file system of nodes below the store's directory. It stays with the directory that was opened, even if that
-    // is moved.
+    // The file system for nodes below the store's directory. It keeps referring to the opened directory even if that is
+    // moved.
     FileSystem& files() const noexcept
         requires P::on_disk
     {
         return *disk_.environment.files;
     }
 
-    // The store's own directory, which has the manifest of the ring.
+    // The store's own directory, which holds the ring's manifest.
     const engine::StoreDirectory& disk() const noexcept
         requires P::on_disk
     {
         return disk_;
     }
 
-    // Whether a node that cannot start for this reason is down, and the others start. A new ring needs all its nodes.
+    // Returns whether the ring can open with a node marked down after this error. A new ring needs all of its nodes.
     bool can_go_on_without(const Error& why) const noexcept {
         const Errc code = why.code;
         return exists_already_ && (code == Errc::corruption || code == Errc::io || code == Errc::full ||
@@ -53,7 +53,7 @@ public:
     std::vector<std::unique_ptr<Engine>> take_engines() noexcept { return std::move(engines_); }
     const std::optional<Error>& down_reason(NodeId node) const noexcept { return down_reason_[node.number]; }
 
-    // Call it when all nodes of a new store have started.
+    // Call once all nodes of a new store have started.
     Result<void> create_manifest() {
         if constexpr (P::on_disk) {
             if (disk_.manifest) return {};
@@ -96,7 +96,7 @@ public:
         return {};
     }
 
-    // `fresh`: creates an engine, where there must be none.
+    // If `fresh` is set, creates the engine, which must not exist yet.
     Result<std::unique_ptr<Engine>> open_engine(NodeId node, bool fresh) const {
         engine::OptionsOf<P> options = options_;
         options.create = fresh;
@@ -117,7 +117,7 @@ public:
                 return failure(Errc::not_found, "open node",
                                directory_of(node) + " contains no data for node " + std::to_string(node.number) +
                                    ": mount its disk there, or rebuild() the node");
-            if (engine && !fresh) // a node that cannot start must not keep the others from starting
+            if (engine && !fresh) // a node that cannot start must not prevent the others from starting
                 if (auto readable = NodeMetadata<P>(**engine).check_readable(); !readable)
                     return std::unexpected(std::move(readable).error());
             return engine;
@@ -126,8 +126,8 @@ public:
         }
     }
 
-    // Checks an engine that was opened again. Errc::not_found: the node must be rebuilt. Errc::incompatible: the engine
-    // belongs to another node.
+    // Validates a reopened engine. Returns Errc::not_found if the node must be rebuilt, and Errc::incompatible if the
+    // engine belongs to another node.
     Result<void> admit(NodeId node, Engine& engine) {
         KVILT_TRY_ASSIGN(is_complete, NodeMetadata<P>(engine).is_complete());
         if (!is_complete) return std::unexpected(incomplete_error(node));
@@ -136,21 +136,21 @@ public:
         return directories_.owner(node).claim();
     }
 
-    // While the result exists, nodes that are full or damaged still write their metadata, if necessary into reserved
-    // space. Only for opening, closing and changes of the nodes: a client that keeps retrying its writes would use the
-    // reserve up.
+    // While the returned guard exists, full or damaged nodes still write their metadata, using reserved space if
+    // necessary. Use it only for open, close and membership changes: a client that keeps retrying its writes would
+    // exhaust the reserve.
     [[nodiscard]] engine::ReserveAccess use_reserve() const noexcept { return engine::ReserveAccess(reserve_users_); }
 
     RingIdentity& ring_identity() noexcept { return *ring_identity_; }
 
     const std::string& directory_of(NodeId node) const noexcept { return directories_.of(node); }
 
-    // Call it for each directory that the user names. See NodeDirectories.
+    // Call for each user-supplied directory. See NodeDirectories::kept_path().
     void keep_path(NodeSpec& spec) const {
         if constexpr (P::on_disk)
             if (!spec.directory.empty()) spec.directory = directories_.kept_path(spec.directory);
     }
-    // Whether the directory that a node with this number would have was named for another member.
+    // Returns whether the default directory for this node number overlaps another member's directory.
     bool is_taken(NodeId node, const PlacementBase& placement) {
         if constexpr (P::on_disk) {
             directories_.set(node, {});
@@ -170,24 +170,24 @@ public:
         if constexpr (P::on_disk) return directories_.remove_files(node);
         return {};
     }
-    // The same for a node that has left. It leaves a file that names the present members.
+    // Overload for a node that has left the ring. Leaves behind a file that lists the current members.
     Result<void> remove_files(NodeId node, const MemberTable& table) const {
         if constexpr (P::on_disk) return directories_.remove_files(node, table);
         return {};
     }
 
-    // Whether the node is in this directory already.
+    // Returns whether `spec` names the node's current directory.
     bool is_in(NodeId node, const NodeSpec& spec) const {
         if constexpr (P::on_disk) return directories_.path_of(node, spec) == directory_of(node);
         return false;
     }
 
 protected:
-    // For rings in memory.
+    // For in-memory rings.
     explicit NodeEngines(const engine::OptionsOf<P>& options)
         requires(!P::on_disk)
         : options_(options), environment_(Environment::system()) {
-        environment_.executor = nullptr; // nodes in memory wait for no device: see in_parallel()
+        environment_.executor = nullptr; // in-memory nodes never block on I/O: see in_parallel()
     }
 
     NodeEngines(const engine::OptionsOf<P>& options, const std::string& directory, const Environment& environment)
@@ -205,7 +205,7 @@ protected:
         KVILT_TRY(directories_.check_parent(node));
         KVILT_TRY_ASSIGN(free, directories_.is_free(node));
         if (free) return directories_.owner(node).check();
-        bool left_over = spec.directory.empty() && !placement.is_member(node); // nobody else uses this name
+        bool left_over = spec.directory.empty() && !placement.is_member(node); // no one else uses this name
         if (!left_over)
             if (const auto engine = open_engine(node, false))
                 left_over =
@@ -217,17 +217,17 @@ protected:
                        directory_of(node) + " is not empty: choose another directory for the node, or empty this one");
     }
 
-    // Whether any directory contains a node that has run before: the nodes of a new ring first run when all engines
-    // exist.
+    // Returns whether any directory holds a node that has run before. The nodes of a new ring first run only after all
+    // engines have been created.
     bool any_node_has_data() const {
         for (std::uint32_t node = 0; node < directories_.all().size(); ++node)
-            if (directories_.has_manifest(directory_of(NodeId{node}))) // else opening it would leave a lock file
+            if (directories_.has_manifest(directory_of(NodeId{node}))) // opening an empty one would leave a lock file
                 if (const auto engine = open_engine(NodeId{node}, false))
                     if (NodeMetadata<P>(**engine).read("incarnation").value_or(0) != 0) return true;
         return false;
     }
 
-    // If no engine is open, fails with the reason why the first member is down.
+    // If no engine is open, returns the error of the first member.
     Result<void> check_any_open(const PlacementBase& placement) const {
         for (const auto& engine : engines_)
             if (engine != nullptr) return {};
@@ -248,11 +248,11 @@ protected:
         return open_nodes(all, placement);
     }
 
-    // Opens the nodes, or opens them again in other directories.
+    // Opens the nodes, or reopens them in new directories.
     Result<void> open_nodes(const std::vector<NodeId>& nodes, const PlacementBase& placement) {
         engines_.resize(std::max<std::size_t>(engines_.size(), placement.nodes()));
         down_reason_.resize(engines_.size());
-        for (const NodeId node : nodes) engines_[node.number].reset(); // two may exchange their directories
+        for (const NodeId node : nodes) engines_[node.number].reset(); // two nodes may swap directories
         const auto open_one = [&](std::size_t number) { return open_node(nodes[number], placement); };
         for (Result<void>& begun : in_parallel(environment_.executor, nodes.size(), open_one))
             KVILT_TRY(std::move(begun));
@@ -267,7 +267,8 @@ protected:
         return {};
     }
 
-    // Closes the engines that are older than the other nodes know them, and begins a new generation on the rest.
+    // Closes engines whose generation is older than the other nodes have recorded, and starts a new generation on the
+    // rest.
     Result<void> begin_generations() {
         for (std::uint32_t node = 0; node < engines_.size(); ++node) {
             if (engines_[node] == nullptr) continue;
@@ -327,7 +328,7 @@ private:
             return {};
         }
         NodeMetadata<P> metadata(**engine);
-        if (!exists_already_) KVILT_TRY(metadata.set_complete()); // nodes of a new ring lack nothing
+        if (!exists_already_) KVILT_TRY(metadata.set_complete()); // a new ring has no data to miss
         KVILT_TRY_ASSIGN(is_complete, metadata.is_complete());
         if constexpr (P::tables && P::durable) flush_short_runs(**engine);
         if (is_complete)
@@ -337,8 +338,9 @@ private:
         return {};
     }
 
-    // Each close() logs the digests of a node, even after a run that has only read. So the WAL of short runs is mostly
-    // garbage, and is flushed earlier than the engine would. One process would have doubled the size of the segments.
+    // Every close() logs the node's digests, even after a read-only run. The WAL of a series of short runs is therefore
+    // mostly garbage, so it is flushed earlier than the engine would flush it. In a single long run, the segment size
+    // would have doubled instead.
     void flush_short_runs(Engine& engine) const {
         if (engine.has_short_segments(options_.log.segment_bytes_min) && !engine.device_full())
             (void)engine.flush(); // after an error, later writes retry it

@@ -1,4 +1,4 @@
-// Opens the engines of all nodes, below the store's directory or in the directories that the user has named.
+// Opens the engines of all nodes, below the store's directory or in user-supplied directories.
 #pragma once
 
 #include <kvilt/detail/engine/engine.hpp>
@@ -21,8 +21,8 @@
 namespace kvilt::cluster {
 
 // Like engine::open_store_directory(), but accepts a ring that was created with other nodes or another replication
-// factor. If the user names no nodes, `partition` and the formats in `options` get those
-// that the ring was made with: the default depends on the number of replicas.
+// factor. If the user lists no nodes, `partition` and the formats in `options` are set to the ring's initial nodes,
+// because the default node list depends on the replication factor.
 template <class Ring>
 Result<bool> open_ring_directory(engine::StoreDirectory& disk, engine::OptionsOf<typename Ring::P>& options,
                                  typename Ring::Partition::Options& partition) {
@@ -50,7 +50,7 @@ Result<bool> open_ring_directory(engine::StoreDirectory& disk, engine::OptionsOf
     return known;
 }
 
-// As the partition policy has placed the shards when the ring was made, with so many replicas.
+// Returns the placement that the partition policy computed when the ring was created with `copies` replicas.
 template <class Ring>
 typename Ring::Placement first_placement(const NodeList& nodes, std::size_t copies) {
     typename Ring::Partition::Options partition;
@@ -58,9 +58,9 @@ typename Ring::Placement first_placement(const NodeList& nodes, std::size_t copi
     return {typename Ring::Partition::Map(partition, copies), copies};
 }
 
-// The store's directory contains a lock, and a manifest with the file formats and the partition's layout. The manifest
-// is written when all nodes exist. So a node that is missing later is down, and is never replaced by an empty one. If
-// the store's directory itself is lost, nodes in other directories show that the ring is not new.
+// The store's directory holds a lock file and a manifest with the file formats and the partition layout. The manifest
+// is written only after all nodes exist, so a node that is missing later is marked down and never replaced by an empty
+// one. If the store's directory itself is lost, nodes in other directories show that the ring already exists.
 template <class Ring>
 class NodeOpener : public NodeEngines<typename Ring::P::Storage> {
 public:
@@ -68,11 +68,11 @@ public:
     using Base = NodeEngines<typename P::Storage>;
     using Placement = typename Ring::Placement;
 
-    // `where` is empty for rings in memory, and otherwise the store's directory and its Environment.
+    // `where` is empty for in-memory rings, and otherwise the store's directory and its Environment.
     template <class... Where>
     explicit NodeOpener(const ClusterOptions<Ring>& options, const Where&... where) : Base(options.engine, where...) {}
 
-    // Call it first. `partition` may get the nodes that the ring was made with: see open_ring_directory().
+    // Call first. May set `partition` to the ring's initial nodes: see open_ring_directory().
     Result<void> open_directory(typename Ring::Partition::Options& partition) {
         if constexpr (P::on_disk) {
             options_.formats.emplace_back(engine::expiry_format, "1"); // accepted here, but recorded only on first use
@@ -85,8 +85,8 @@ public:
         return {};
     }
 
-    // If nodes have joined or left, the placement adopts the latest table of members that is found. That table also
-    // names the directories. The placement may have another number of replicas than this program wants.
+    // Opens the nodes. If the membership has changed, the placement adopts the latest member table found, which also
+    // names the directories. The placement's replication factor may differ from this program's.
     Result<void> begin(Placement& placement) {
         first_nodes_ = placement.nodes();
         if constexpr (P::on_disk) {
@@ -107,8 +107,8 @@ public:
         return this->check_any_open(placement);
     }
 
-    // Whether reads could miss writes that an earlier program made with fewer replicas, although this composition
-    // promises that they see every write.
+    // Returns whether reads could miss writes that an earlier program made with a smaller write quorum, even though
+    // this composition guarantees that reads see every write.
     bool reads_may_miss() const {
         if constexpr (P::on_disk && !Ring::has_leader && Ring::Replication::provides.has(Capability::reads_see_writes))
             return Ring::Replication::reads + ring_identity_->written() <= Ring::Replication::replication_factor;
@@ -116,8 +116,8 @@ public:
     }
     void set_all_written() noexcept { ring_identity_->set_written(written_copies); }
 
-    // Prepares the directory of a node that joins, or of one that gets another disk. Removes the files of a node of
-    // this ring that has left, but no others.
+    // Prepares the directory of a node that is joining or getting a new disk. Removes leftover files of a departed node
+    // of this ring, but no others.
     Result<void> prepare_directory(NodeId node, const NodeSpec& spec, const Placement& placement) {
         if constexpr (P::on_disk) {
             KVILT_TRY(check_directory(node, spec, placement));
@@ -126,7 +126,7 @@ public:
         }
         return {};
     }
-    // Whether that is possible. Changes nothing.
+    // Checks whether prepare_directory() would be allowed. Changes nothing.
     Result<void> check_directory(NodeId node, const NodeSpec& spec, const Placement& placement) {
         if constexpr (P::on_disk) {
             ring_identity_->grow(node.number + 1);
@@ -137,7 +137,7 @@ public:
         }
         return {};
     }
-    // After a change that has failed: the node is where the table says.
+    // Resets the node's directory to the one in the member table, after a failed change.
     void find_directory(NodeId node, const Placement& placement) {
         if constexpr (P::on_disk)
             if (placement.is_member(node)) directories_.set(node, placement.members().members[node.number].spec);
@@ -170,7 +170,7 @@ private:
         return {};
     }
 
-    // The file in the store's directory may be older than what the nodes have recorded, or lost.
+    // The members file may be missing, or older than the tables that the nodes have recorded.
     Result<void> find_latest_members(Placement& placement) {
         for (std::size_t checked = 0; checked < engines_.size();) {
             const std::size_t node = checked++;
@@ -187,15 +187,15 @@ private:
                     (engines_[number] != nullptr && !placement.is_member(NodeId{number})))
                     changed.push_back(NodeId{number});
             KVILT_TRY(this->open_nodes(changed, placement));
-            checked = 0; // another node may know more
+            checked = 0; // another node may have a newer table
         }
         if (!has_members_file_ && placement.members_version() != 0)
-            (void)this->save_members(placement.members()); // if it fails, the next opening finds the same
+            (void)this->save_members(placement.members()); // on failure, the next open repeats this search
         return {};
     }
 
-    // Compares what the nodes have recorded about the ring. Nodes that are older than the others know them stay down.
-    // The others begin a new generation, which becomes durable when they start.
+    // Cross-checks the ring identity records of the nodes. A node whose generation is older than the others have
+    // recorded stays down. The rest start a new generation, which becomes durable when they start.
     Result<void> check_identities(Placement& placement) {
         ring_identity_.emplace(first_nodes_, Ring::Replication::replication_factor, copies_can_change<Ring>);
         KVILT_TRY(this->load_identities());
@@ -205,7 +205,7 @@ private:
             ring_identity_->set_copies(placement.copies());
         }
         if (!copies_can_change<Ring> ||
-            placement.copies() == Ring::Replication::replication_factor) // else it cannot write yet
+            placement.copies() == Ring::Replication::replication_factor) // otherwise it cannot write yet
             ring_identity_->set_written(std::min(ring_identity_->written(), written_copies));
         return this->begin_generations();
     }

@@ -1,4 +1,4 @@
-// Detects directories that were exchanged between nodes, that belong to another ring, or that are old backups.
+// Detects node directories that were swapped, belong to another ring, or were restored from an old backup.
 // docs/formats/stamps.md
 #pragma once
 
@@ -14,13 +14,13 @@
 
 namespace kvilt::cluster {
 
-// What each node records about its ring. Version 0.1.0 recorded nothing.
+// The identity record that each node stores. Version 0.1.0 had none.
 struct RingRecord {
-    std::uint64_t ring = 0; // a random number, drawn when the ring was created
-    std::uint32_t node = 0; // the node to which this directory belongs
+    std::uint64_t ring = 0; // random id, chosen when the ring was created
+    std::uint32_t node = 0; // the node that owns this directory
     std::uint32_t copies = 0;
-    std::uint32_t written = 0;                // how many replicas each acknowledged write has at least
-    std::vector<std::uint64_t> generations{}; // the latest generation of each node that this one knows
+    std::uint32_t written = 0;                // minimum replica count of any acknowledged write
+    std::vector<std::uint64_t> generations{}; // the latest known generation of each node
 
     std::string text() const {
         std::string text;
@@ -31,7 +31,7 @@ struct RingRecord {
         for (const std::uint64_t generation : generations) coding::append(text, generation);
         return text;
     }
-    // `nodes` is the least number of nodes that the ring has had. Nodes that joined later have generations, too.
+    // `nodes` is the minimum number of generations to expect. Nodes that joined later add more.
     static std::optional<RingRecord> read(Bytes text, std::size_t nodes) {
         coding::Reader reader(text);
         RingRecord record{.ring = reader.fixed<std::uint64_t>(),
@@ -45,13 +45,13 @@ struct RingRecord {
     }
 };
 
-// A node begins a new generation when it opens, when it closes and at each repair(). It records that durably before
-// other nodes hear of it. So a node whose generation is older than the others know was restored from a backup: it lacks
-// writes that it had acknowledged, and still has keys whose tombstones were purged. For one thread at a time.
+// A node starts a new generation when it opens, when it closes and at each repair(), and makes it durable before other
+// nodes learn of it. A node whose generation is older than the others have recorded was therefore restored from a
+// backup: it lacks writes that it acknowledged, and still has keys whose tombstones were purged. Not thread-safe.
 class RingIdentity {
 public:
-    // `nodes` is the number of the first nodes. If `copies_can_change`, the ring may have been made with another number
-    // of replicas.
+    // `nodes` is the initial node count. If `copies_can_change`, the ring may have been created with another
+    // replication factor.
     RingIdentity(std::size_t nodes, std::size_t copies, bool copies_can_change)
         : first_nodes_(nodes), copies_can_change_(copies_can_change),
           present_{.copies = static_cast<std::uint32_t>(copies),
@@ -59,12 +59,12 @@ public:
                    .generations = std::vector<std::uint64_t>(nodes)},
           own_(nodes) {}
 
-    // The least number of replicas that any write was acknowledged with. Valid after load() of all nodes.
+    // The smallest write quorum with which any write was acknowledged. Valid after load() of all nodes.
     std::size_t written() const noexcept { return present_.written; }
-    // Call it before the first write with fewer replicas, or when all earlier writes are on all their replicas.
+    // Call before the first write with a smaller quorum, or once all earlier writes have reached all their replicas.
     void set_written(std::size_t written) noexcept { present_.written = static_cast<std::uint32_t>(written); }
 
-    // The number of replicas of each key, if the ring has no table of members. Valid after load() of any node.
+    // The replication factor of a ring without a member table. Valid after load() of any node.
     std::size_t copies() const noexcept { return present_.copies; }
     void set_copies(std::size_t copies) noexcept { present_.copies = static_cast<std::uint32_t>(copies); }
 
@@ -75,7 +75,8 @@ public:
         present_.generations.resize(nodes);
     }
 
-    // Whether an engine belongs to a node of this ring that `has_left(NodeId)`, so that its files can be removed.
+    // Returns whether the engine belongs to a node of this ring for which has_left() is true, so that its files can be
+    // removed.
     template <class P>
     Result<bool> is_left_over(engine::Engine<P>& engine, kvilt::detail::FunctionRef<bool(NodeId)> has_left) const {
         bool left_over = false;
@@ -86,7 +87,7 @@ public:
         return left_over;
     }
 
-    // Reads what a node has recorded. Errc::incompatible: its directory belongs to another node or another ring.
+    // Reads a node's record. Returns Errc::incompatible if the directory belongs to another node or another ring.
     template <class P>
     Result<void> load(NodeId node, engine::Engine<P>& engine, const std::string& directory) {
         own_[node.number] = 0;
@@ -105,7 +106,7 @@ public:
                            "factor; open the ring with its original factor, or copy() it into a new ring");
     }
 
-    // Checks a node against what the others know. Call it after load() of all nodes that can be opened.
+    // Fails if the node is older than the others have recorded. Call after load() of all nodes that can be opened.
     Result<void> check_current(NodeId node) const {
         if (own_[node.number] >= present_.generations[node.number]) return {};
         std::size_t outdated = 0;
@@ -127,7 +128,7 @@ public:
         if (present_.ring == 0) present_.ring = random.next() | 1;
     }
 
-    // Begins a new generation durably. Afterwards the caller must save() it on all running nodes.
+    // Durably starts a new generation. The caller must then save() it on all running nodes.
     template <class P>
     Result<void> advance_generation(NodeId node, engine::Engine<P>& engine, std::uint64_t by = 1) {
         KVILT_TRY(write_generation(node, engine, by));
@@ -135,7 +136,8 @@ public:
         publish_generation(node);
         return {};
     }
-    // The two halves of that. The caller must make the engine durable in between.
+    // write_generation() and publish_generation() are the two halves of advance_generation(). The caller must sync the
+    // engine in between.
     template <class P>
     Result<void> write_generation(NodeId node, engine::Engine<P>& engine, std::uint64_t by = 1) {
         RingRecord record = present_;
@@ -146,14 +148,14 @@ public:
         return {};
     }
     void publish_generation(NodeId node) noexcept { present_.generations[node.number] = own_[node.number]; }
-    // For a rebuilt node. It skips so many generations that no backup of the former directory can pass for the present
-    // one, even if the other nodes have missed some generations.
+    // For a rebuilt node. Skips far enough ahead that no backup of the previous directory can pass as current, even if
+    // the other nodes have missed some generations.
     template <class P>
     Result<void> replace_node(NodeId node, engine::Engine<P>& engine) {
         return advance_generation(node, engine, std::uint64_t{1} << 20);
     }
 
-    // As durable as any write.
+    // Records the known generations on the node, with the durability of an ordinary write.
     template <class P>
     Result<void> save(NodeId node, engine::Engine<P>& engine) const {
         RingRecord record = present_;
@@ -195,8 +197,8 @@ private:
     std::size_t first_nodes_;
     bool copies_can_change_;
     RingRecord present_;
-    std::vector<std::uint64_t> own_; // the generation that each node has recorded about itself
-    std::string named_by_{};         // the directory from which the ring's number was read
+    std::vector<std::uint64_t> own_; // each node's generation according to its own record
+    std::string named_by_{};         // the directory from which the ring id was read
 };
 
 } // namespace kvilt::cluster
