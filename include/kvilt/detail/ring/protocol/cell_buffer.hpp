@@ -1,4 +1,4 @@
-// A buffer that owns the bytes of a cell, so that the cell outlives the message that brought it.
+// An owning copy of a cell, which outlives the message that carried it.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -45,8 +45,7 @@ private:
     char short_[256];
 };
 
-// Joins the cells that it is given. A cell equals the final join if add() returned for it what version() returns at the
-// end.
+// Accumulates the join of several cells. A cell equals the final join if add() returned the final version() for it.
 template <ConflictPolicy C>
 class JoinedCell {
 public:
@@ -55,7 +54,7 @@ public:
 
     JoinedCell() noexcept {} // leaves the bytes uninitialised
 
-    // Returns version() if the join now equals `cell`, and `outdated` if it says more than `cell`.
+    // Returns version() if the join now equals `cell`, and `outdated` if the join supersedes it.
     std::size_t add(const Cell& cell) {
         if (!present().cell()) {
             present().assign(cell);
@@ -71,11 +70,11 @@ public:
     }
     const std::optional<Cell>& cell() const noexcept { return second_ ? b_.cell() : a_.cell(); }
 
-    // Grows with each change of the join, so that no two different joins have the same version.
+    // Increases whenever the join changes, so different joins have different versions.
     std::size_t version() const noexcept { return version_; }
 
 private:
-    // Compares values, too: two writes may have the same stamp if a clock or a policy is wrong.
+    // Also compares values, because a faulty clock or policy can give two writes the same stamp.
     static bool same(const Cell& a, const Cell& b) noexcept { return a.stamp == b.stamp && a.value == b.value; }
 
     CellBuffer& present() noexcept { return second_ ? b_ : a_; }
@@ -88,7 +87,7 @@ private:
     bool second_ = false;
 };
 
-// The digest by which replicas compare cells during a repair. It covers the value, because a stamp may be wrong.
+// The digest that anti-entropy uses to compare cells. It includes the value, because a stamp may be wrong.
 inline std::uint64_t digest_of(const Cell& cell) noexcept {
     return checksum64(cell.value, checksum64(cell.stamp, cell.value.size()));
 }

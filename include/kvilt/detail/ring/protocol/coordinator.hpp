@@ -1,4 +1,4 @@
-// What an operation needs from the node that coordinates it: placement, clocks, network and failure detector.
+// The services that a coordinating node provides to operations: placement, clocks, network and failure detector.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -28,7 +28,7 @@ public:
     void reply(const Message&) override {}
 };
 
-// Is told about followers that lack writes, and has them caught up later.
+// Receives reports of lagging followers, and schedules their catch-up.
 class LagObserver {
 public:
     virtual void note_lagging(NodeId follower) = 0;
@@ -37,7 +37,7 @@ protected:
     ~LagObserver() = default;
 };
 
-// The clock of a conflict policy's stamps. Policies without times in their stamps get a hybrid clock.
+// Selects the clock for a conflict policy's stamps. Policies without timestamps get a hybrid logical clock.
 template <ConflictPolicy C>
 struct ClockOf {
     using type = clocks::Hybrid;
@@ -50,7 +50,7 @@ struct ClockOf<C> {
     static const clocks::Options& options(const typename C::Options& options) noexcept { return options; }
 };
 
-// The placement of a ring. <kvilt/ring/multi_leader.hpp> adds that of rings with several sites.
+// Selects a ring's placement type. <kvilt/ring/multi_leader.hpp> specializes it for rings with several sites.
 template <PartitionPolicy Partition, ReplicationPolicy Replication>
 struct PlacementOf {
     static_assert(
@@ -63,8 +63,8 @@ struct PlacementOf {
 // The part of a Coordinator that does not depend on the partition and replication policies. Request handlers and repair
 // operations need no more, so they are compiled once for all of these policies.
 //
-// Thread-safe under threads::Many. `self` is a node, or the number after the last node: that is the store's own front,
-// which no network cut separates from the nodes.
+// Thread-safe under threads::Many. `self` is a node number, or the number after the last node, which denotes the
+// store's own front end. No network partition separates the front end from the nodes.
 template <ThreadsTag Threads, class ClockPolicy>
 class CoordinatorBase {
 public:
@@ -103,16 +103,16 @@ public:
 
     WriteStamp stamp() { return {self_, incarnation_, clock_.now(wall_us())}; } // never returns the same stamp twice
 
-    // Makes all later stamps greater than `time`, from a cell that another node has just made. Errc::clock_ahead if
-    // that node's clock is too far ahead.
+    // Makes all later stamps greater than `time`, which comes from a cell that another node has just created. Returns
+    // Errc::clock_ahead if that node's clock is too far ahead.
     [[gnu::always_inline]] Result<void> observe(std::uint64_t time) {
         if (time <= clock_.last()) return {};
         if (clock_.observe(time, wall_seen_us_.load(std::memory_order_relaxed)))
-            return {}; // the wall clock has moved on since it was last read
+            return {}; // the wall clock can only have advanced since it was last read
         return clock_.observe(time, wall_us());
     }
 
-    // Like observe(), for the times of cells that some node has stored already: they are never refused.
+    // Like observe(), for timestamps of cells that some node has already stored. These are never rejected.
     void adopt(std::uint64_t time) noexcept { clock_.adopt(time); }
 
     std::uint64_t wall_us() {
@@ -120,7 +120,7 @@ public:
         wall_seen_us_.store(now_us, std::memory_order_relaxed);
         return now_us;
     }
-    // A node that restarts does not reuse the numbers of its former operations, whose replies may still arrive.
+    // A restarted node does not reuse the numbers of its earlier operations, whose replies may still arrive.
     std::uint64_t next_operation() noexcept { return operations_.fetch_add(1, std::memory_order_relaxed); }
 
     std::uint64_t fence_epoch() const noexcept { return fence_epoch_.load(std::memory_order_acquire); }
@@ -129,14 +129,14 @@ public:
             fence_epoch_.store(fence_epoch, std::memory_order_release);
     }
 
-    // A refusal may tell of a fence that this coordinator has not seen yet, and of a time after everything that was
-    // purged before that fence. Both are taken over.
+    // A rejection may carry a fence epoch that this coordinator has not seen yet, together with a timestamp later than
+    // everything purged before that fence. Adopts both.
     void learn_from(const Message& reply) {
         if (reply.error) learn_from_refusal(reply);
     }
 
-    // A time after all that this coordinator has given or observed, as refusals and replies to fences carry it. Empty
-    // if stamps have no times.
+    // Encodes a timestamp later than any that this coordinator has issued or observed, for use in rejections and fence
+    // replies. Empty if stamps have no timestamps.
     std::string encode_latest_time() {
         if (!stamps_have_times_) return {};
         return payload::encode_numbers(std::vector<std::uint64_t>{stamp().time});
@@ -145,8 +145,8 @@ public:
         for (const std::uint64_t time : payload::decode_numbers<std::uint64_t>(times)) adopt(time);
     }
 
-    // Returns false if no reply will come. The message must name the placement version with which its operation has
-    // chosen the receivers: this node may have adopted another one since.
+    // Returns false if no reply will come. The message must carry the placement version with which its operation chose
+    // the recipients, since this node may have adopted a newer one in the meantime.
     bool send(Message& message, NodeId to, ReplySink& sink) {
         message.from = self_;
         message.to = to;
@@ -199,9 +199,9 @@ public:
     static constexpr bool has_leader = Replication::kind == ReplicationKind::leader;
     using Placement = typename PlacementOf<Partition, Replication>::type;
 
-    // Whether all present replicas can be replaced, one after the other. With Ack::async only the leader may have a
-    // write. Where all nodes elect the leaders, a new node would change what a majority is. The moves of shards know no
-    // sites.
+    // Whether all current replicas can be replaced one by one. This is not possible with Ack::async, where only the
+    // leader may have a write; when all nodes vote, since a new node would change the majority; or with several sites,
+    // which shard moves do not take into account.
     static constexpr bool replicas_can_move = [] {
         if constexpr (has_leader)
             return !Replication::all_nodes_vote && Replication::provides.has(Capability::reads_see_writes);
@@ -210,10 +210,11 @@ public:
     }();
     // Whether shards can be split while the ring is in use.
     static constexpr bool shards_can_split = replicas_can_move && SplittingMap<typename Partition::Map>;
-    // Whether nodes can join and leave. Other partitions have too few shards to move, or shards of unequal sizes.
+    // Whether nodes can join and leave. Other partition policies have too few shards to move, or shards of unequal
+    // size.
     static constexpr bool members_can_change =
         shards_can_split || (replicas_can_move && requires(const typename Partition::Map& map) { map.table(); });
-    // Whether its nodes are prepared for that.
+    // Whether the nodes keep a member table.
     static constexpr bool has_member_table = !has_leader || members_can_change;
 
     using typename Base::StampClock;
@@ -231,13 +232,13 @@ public:
     [[gnu::always_inline]] Result<void> observe(const Cell& cell) { return observe(Conflict::time(cell)); }
     void adopt(const Cell& cell) noexcept { adopt(Conflict::time(cell)); }
 
-    // The leader of each group, as far as this coordinator knows.
+    // The last known leader of each group.
     LeaderCache<Threads>& leader_cache() noexcept
         requires has_leader
     {
         return leader_cache_;
     }
-    // For operations that bring followers up to date page by page.
+    // Serializes operations that catch up followers page by page.
     Mutex& catch_up_mutex() noexcept
         requires has_leader
     {

@@ -10,7 +10,7 @@
 
 namespace kvilt::cluster {
 
-// The mutex that operations take turns at. Its owner may be waiting for a hung disk, so waiters can time out.
+// Serializes operations. The owner may be blocked on a hung disk, so waiters can time out.
 template <ThreadsTag Threads>
 using TurnMutex = std::conditional_t<Threads::many, std::timed_mutex, typename Threads::Mutex>;
 

@@ -17,7 +17,7 @@ protected:
     ~FailureDetector() = default;
 };
 
-// A node that nobody has mentioned yet gets the benefit of the doubt.
+// A node that gossip has not mentioned yet is assumed to be alive.
 constexpr Liveness liveness_of(PeerStatus status) noexcept {
     if (status <= PeerStatus::alive) return Liveness::alive;
     return status == PeerStatus::suspect ? Liveness::suspect : Liveness::dead;

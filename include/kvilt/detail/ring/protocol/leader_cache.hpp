@@ -1,4 +1,4 @@
-// The leader of each group, as far as a coordinator knows. Only a hint: correctness never depends on it.
+// A coordinator's cache of each group's leader. Correctness never depends on it.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -43,8 +43,8 @@ public:
             entries_[group].leader.store(pack(leader), std::memory_order_release);
     }
 
-    // The leader was asked and did not answer. leader() returns none, so that another one is elected, until
-    // confirm_leader() is called.
+    // Call when the leader did not answer. Until confirm_leader() is called, leader() returns nullopt, which triggers
+    // an election.
     void suspect_leader(std::size_t group, const Leader& leader) noexcept {
         entries_[group].suspected.store(pack(leader), std::memory_order_release);
     }
@@ -56,8 +56,8 @@ public:
         return entries_[group].suspected.load(std::memory_order_acquire) == pack(leader);
     }
 
-    // The greatest term that any voter has reported. Voters obey no leader of an earlier term, so if this term has no
-    // leader, an election must begin a later one.
+    // Returns the highest term that any voter has reported. Voters reject leaders of earlier terms, so if this term has
+    // no leader, an election must start a later one.
     std::uint64_t term(std::size_t group) const noexcept {
         return entries_[group].term.load(std::memory_order_acquire);
     }

@@ -1,5 +1,4 @@
-// One request of a client, or one repair, as a state machine that sends and receives messages. Simulations run the same
-// code as stores.
+// A client request or a repair, as a state machine driven by messages. Simulations run the same code as real stores.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -10,9 +9,9 @@
 
 namespace kvilt::cluster {
 
-// Call start() once and reply() for each reply: replies may come in any order, twice, late or never. Call retry() when
-// replies are overdue, and expire() to give up; the operation is done then at the latest. For one thread at a time.
-// Over a network that delivers within send(), call start(), retry() and expire() one after the other: see run().
+// Call start() once, and reply() for each reply. Replies may be reordered, duplicated, late or lost. Call retry() when
+// replies are overdue, and expire() to give up; after expire() the operation is always done. Not thread-safe. On a
+// network that delivers synchronously within send(), call start(), retry() and expire() in turn: see run().
 class Operation : public ReplySink {
 public:
     explicit Operation(std::uint64_t number) : number_(number) {}
@@ -24,8 +23,8 @@ public:
     virtual void retry() {}
     virtual void expire() = 0;
 
-    // The lowest bits of a message's number tell the phase of the operation, so that a late reply to one phase or
-    // repair step is not mistaken for a reply to a later one.
+    // The low bits of Message::operation hold the phase, so that a late reply from one phase or repair step is not
+    // mistaken for a reply to a later one.
     static constexpr std::uint64_t phases = std::uint64_t{1} << 16;
     static std::uint64_t number_of(const Message& reply) noexcept { return reply.operation / phases; }
     std::uint64_t number() const noexcept { return number_; }
@@ -33,7 +32,7 @@ public:
     bool done() const noexcept { return done_; }
     const Result<void>& result() const noexcept { return result_; }
 
-    // Runs the operation over a network that delivers within send().
+    // Runs the operation to completion on a network that delivers synchronously within send().
     const Result<void>& run() {
         start();
         if (!done_) retry();

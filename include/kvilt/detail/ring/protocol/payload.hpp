@@ -10,7 +10,7 @@
 
 namespace kvilt::cluster::payload {
 
-// u32 shard | sized key | sized stamp | sized value
+// u32 shard | length-prefixed key | length-prefixed stamp | length-prefixed value
 struct Entry {
     ShardId shard = 0;
     Bytes key{};
@@ -23,7 +23,7 @@ inline void append_cell(std::string& to, ShardId shard, Bytes key, const Cell& c
     coding::append_length_prefixed(to, cell.value);
 }
 
-// u32 shard | sized key | u64 digest of the cell
+// u32 shard | length-prefixed key | u64 cell digest
 struct KeyDigest {
     ShardId shard = 0;
     Bytes key{};
@@ -35,7 +35,7 @@ inline void append_key_digest(std::string& to, ShardId shard, Bytes key, std::ui
     coding::append(to, digest);
 }
 
-// Calls visit(Entry); false if the bytes are malformed.
+// Calls visit(Entry) for each entry. Returns false if the bytes are malformed.
 template <class Visit>
 bool for_each_cell(Bytes bytes, Visit visit) {
     coding::Reader reader(bytes);
@@ -51,7 +51,7 @@ bool for_each_cell(Bytes bytes, Visit visit) {
     return reader.ok();
 }
 
-// Calls visit(KeyDigest); false if the bytes are malformed.
+// Calls visit(KeyDigest) for each entry. Returns false if the bytes are malformed.
 template <class Visit>
 bool for_each_key_digest(Bytes bytes, Visit visit) {
     coding::Reader reader(bytes);
