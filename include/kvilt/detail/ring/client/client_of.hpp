@@ -1,5 +1,4 @@
-// Finds the client and the type of the ring behind a store, for objects that are made from a store or from one of its
-// clients.
+// Obtains a RingClient and the ring type from a store or a client, for classes that can be constructed from either.
 #pragma once
 
 #include <kvilt/detail/front/backend_access.hpp>
@@ -9,7 +8,7 @@
 
 namespace kvilt::detail {
 
-// The client of a store that reaches every node, or `client` itself.
+// Returns a client that uses the store's front end, which reaches every node. The overload returns `client` itself.
 template <class S>
     requires Provides<S, Capability::replicated>
 auto client_of(const S& store) {

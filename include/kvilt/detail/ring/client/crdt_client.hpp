@@ -1,4 +1,4 @@
-// What counters and sets have in common: keys with a prefix, operations as writes, and reads of whole cells.
+// Code shared by counters and sets: key prefixing, operations sent as writes, and reads of whole cells.
 #pragma once
 
 #include <kvilt/detail/ring/client/client_of.hpp>
@@ -50,11 +50,11 @@ public:
         return used;
     }
 
-    // The last fence that the coordinator knows of.
+    // Returns the latest fence epoch that the coordinator knows.
     Result<std::uint64_t> fence_epoch() const {
         KVILT_TRY(requests_.cluster.check());
         auto& cluster = *requests_.cluster;
-        const typename kvilt::cluster::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // no node joins now
+        const typename kvilt::cluster::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // blocks joins
         std::uint64_t last = cluster.front_coordinator().fence_epoch();
         if (cluster.known(requests_.via))
             cluster.node_slot(requests_.via).with([&last](auto& member) {

@@ -14,8 +14,8 @@
 
 namespace kvilt::detail {
 
-// Requests that remember the stamps of the cells that were read or written. A read whose result lacks one of them asks
-// more replicas.
+// Remembers the stamps of the cells that it reads and writes. If a read result does not cover a remembered stamp, the
+// read is retried on more replicas.
 template <class Ring>
 class SessionRequests {
     using Conflict = typename Ring::Conflict;
@@ -30,7 +30,7 @@ public:
         return requests_.cluster->put(key, value, options, requests_.via, write_observer(key));
     }
 
-    // If the policy keeps siblings, the erase covers what the session can see.
+    // If the policy keeps siblings, the erase covers the versions that the session can read.
     Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options) const {
         KVILT_TRY(requests_.cluster.check());
         std::string context = options.context;
@@ -73,11 +73,11 @@ public:
     const auto& ring() const noexcept { return requests_.cluster; }
 
 private:
-    // Cells that the session has seen. A read must not return less than all of them.
+    // The versions of a key that the session has seen. Every later read must cover all of them.
     struct Seen {
-        std::vector<std::string> stamps{}; // one, unless clients write without the context of a read
+        std::vector<std::string> stamps{}; // just one, unless clients write without a read context
         bool erased = false;
-        std::uint64_t fence_epoch = 0; // of the ring before the last of them was read
+        std::uint64_t fence_epoch = 0; // the ring's fence epoch before the latest of them was read
     };
     struct Memory {
         std::unordered_map<std::string, Seen> keys{};
@@ -86,7 +86,7 @@ private:
 
     static constexpr ConsistencyLevel strongest = Ring::has_leader ? ConsistencyLevel::standard : ConsistencyLevel::all;
 
-    // The level with the next greater number of replicas. A leader has everything.
+    // Returns the next level that requires more replicas, if any. With leaders, `standard` already sees every write.
     static std::optional<ConsistencyLevel> stronger(ConsistencyLevel level) noexcept {
         if constexpr (Ring::has_leader) {
             return level == ConsistencyLevel::one ? std::optional(ConsistencyLevel::standard) : std::nullopt;
@@ -104,7 +104,7 @@ private:
         }
     }
 
-    // A stamp says which write a cell comes from, so the value is not needed.
+    // The stamp identifies the write, so comparisons do not need the value.
     static Cell without_value(const std::string& stamp) noexcept { return {Kind::put, stamp, {}}; }
 
     static bool has_all(const Seen& seen, const std::optional<Cell>& cell) {
@@ -113,11 +113,11 @@ private:
                            [&cell](const std::string& stamp) { return Conflict::covers(*cell, without_value(stamp)); });
     }
 
-    // Whether a purge may have removed from all replicas what the session remembers. There is a fence in every purge,
-    // and none while a node is down or stores hints; so the answer of all replicas is complete.
+    // Returns whether a purge may have removed the remembered versions from all replicas. Every purge raises a fence,
+    // and no fence succeeds while a node is down or holds hints, so a read from all replicas is then complete.
     bool was_purged(const Seen& seen) const {
         auto& cluster = *requests_.cluster;
-        const typename kvilt::cluster::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // no node leaves now
+        const typename kvilt::cluster::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // blocks leaves
         bool complete = fence_epoch() > seen.fence_epoch;
         for (std::uint32_t node = 0; complete && node < cluster.placement().nodes(); ++node) {
             complete = !cluster.known(NodeId{node}); // it has left the ring
