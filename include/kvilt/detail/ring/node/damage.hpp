@@ -1,4 +1,4 @@
-// Tells failures of a node's own disk from other errors.
+// Distinguishes failures of a node's own disk from other errors.
 #pragma once
 
 #include <kvilt/core/error.hpp>
@@ -7,10 +7,10 @@
 
 namespace kvilt::cluster {
 
-// The bytes of a file are wrong, or its device cannot read or write them.
+// A file is corrupt, or the device reported an I/O error.
 inline bool is_damage(const Error& error) noexcept { return error == Errc::corruption || error.os_code == EIO; }
 
-// The node itself could not store a write. Other errors say that it should not.
+// The node was unable to store a write. Other errors mean that it rejected the write deliberately.
 inline bool is_failed_write(const Error& error) noexcept {
     return error == Errc::io || error == Errc::full || error == Errc::corruption || error == Errc::not_found ||
            error == Errc::read_only;

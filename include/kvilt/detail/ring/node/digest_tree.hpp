@@ -1,4 +1,4 @@
-// Digests of what a node stores, by which two nodes find the keys that differ (Merkle 1987; Dynamo, 4.7).
+// Merkle tree over a node's data, with which two nodes find the keys that differ (Merkle 1987; Dynamo, 4.7).
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -17,14 +17,13 @@
 
 namespace kvilt::cluster {
 
-// Each shard has several leaves. A leaf's digest is the sum over its records of mix(hash of the key, digest of the
-// cell), so the order of the records does not matter. A write only marks its leaf as dirty; a comparison first rebuilds
-// dirty leaves from the stored records. Any thread may call `mark_dirty`; the other members are for one thread at a
-// time.
+// Each shard has several leaves. A leaf's digest is the sum of mix(key hash, cell digest) over its records, so it does
+// not depend on their order. A write only marks its leaf dirty; anti-entropy first rebuilds dirty leaves from the
+// stored records. mark_dirty() is thread-safe; the other functions need external synchronization.
 template <ThreadsTag Threads>
 class DigestTree {
 public:
-    // All nodes must have the same number of leaves for each shard, so it depends on nothing else.
+    // All nodes must agree on the number of leaves per shard, so it depends only on the number of shards.
     explicit DigestTree(std::size_t shards)
         : leaves_per_shard_(std::clamp<std::size_t>(std::bit_floor(leaves_wanted / shards), 1, 1024)),
           digests_(shards * leaves_per_shard_), sums_(shards), rebuilt_(shards),
@@ -32,7 +31,7 @@ public:
         for (std::size_t leaf = 0; leaf < digests_.size(); ++leaf) dirty_[leaf].store(true);
     }
 
-    // Some keys of `shard` now belong to a new shard, with the next number. Not while others use the tree.
+    // Appends a shard that takes over some keys of `shard`. Requires exclusive access.
     void split(ShardId shard) {
         DigestTree next(leaves() / leaves_per_shard_ + 1);
         if (next.leaves_per_shard_ == leaves_per_shard_)
@@ -50,15 +49,15 @@ public:
         return shard * leaves_per_shard_ + (mix(hash_key(key), 1) & (leaves_per_shard_ - 1));
     }
 
-    // Returns the leaf of a key that is about to be written, and prefetches it: the tree is larger than the fast
-    // caches.
+    // Returns the leaf of a key that is about to be written and prefetches it, since the tree does not fit in the fast
+    // CPU caches.
     std::size_t prefetch(ShardId shard, Bytes key) const noexcept {
         const std::size_t leaf = leaf_of(shard, key);
         prefetch_line(&dirty_[leaf]);
         return leaf;
     }
 
-    // Call it when readers can see the write.
+    // Call after the write has become visible to readers.
     void mark_dirty(std::size_t leaf) noexcept {
         Flag& flag = dirty_[leaf];
         if (!flag.load(std::memory_order_relaxed)) flag.store(true, std::memory_order_release);
@@ -70,11 +69,11 @@ public:
             if (dirty_[leaf].load(std::memory_order_acquire)) return true;
         return false;
     }
-    // Whether rebuild() has succeeded since the node started. Before that, dirty leaves look as if they were empty.
+    // Returns whether rebuild() has succeeded since the node started. Until then, dirty leaves appear empty.
     bool was_rebuilt(ShardId shard) const noexcept { return rebuilt_[shard]; }
 
-    // Rebuilds the dirty leaves of a shard. walk(visit) must call visit(key, digest of the cell) for each record of the
-    // shard, including those written before this call. If it fails, the leaves stay dirty.
+    // Rebuilds the dirty leaves of a shard. walk(visit) must call visit(key, cell digest) for every record of the
+    // shard, including all that were written before this call. If it fails, the leaves stay dirty.
     template <class Walk>
     auto rebuild(ShardId shard, Walk walk) {
         std::vector<std::uint64_t> sums(leaves_per_shard_);
@@ -96,12 +95,12 @@ public:
     }
 
     std::uint64_t digest(std::size_t leaf) const noexcept { return digests_[leaf]; }
-    std::uint64_t sum_of(ShardId shard) const noexcept { return sums_[shard]; } // of the digests of its leaves
+    std::uint64_t sum_of(ShardId shard) const noexcept { return sums_[shard]; } // sum of the shard's leaf digests
 
-    // Encodes the digests of all clean leaves, for a tree that starts with the same records. Not while others write.
+    // Encodes the digests of all clean leaves, to initialize a tree over the same records. No writes may run
+    // concurrently.
     //
-    // u64 number of leaves | one bit for each leaf, from the lowest: 1 if it is clean | one bit for each leaf: 1 if its
-    // digest follows | u64 digest of each such leaf
+    // u64 leaf count | bitmap of clean leaves, lowest bit first | bitmap of leaves whose digest follows | u64 digests
     std::string text() const {
         std::string text;
         coding::append(text, static_cast<std::uint64_t>(leaves()));
@@ -112,7 +111,7 @@ public:
         return text;
     }
 
-    // Returns false, and leaves all leaves dirty, if `text` does not belong to a tree of this size.
+    // Returns false, and leaves every leaf dirty, if `text` does not encode a tree of this size.
     bool read(Bytes text) noexcept {
         const std::size_t head = sizeof(std::uint64_t), bits = (leaves() + 7) / 8;
         if (text.size() < head + 2 * bits || coding::load<std::uint64_t>(text.data()) != leaves()) return false;
@@ -152,21 +151,21 @@ private:
 
     std::size_t leaves_per_shard_;
     std::vector<std::uint64_t> digests_;
-    std::vector<std::uint64_t> sums_; // for each shard
-    std::vector<bool> rebuilt_;       // for each shard
+    std::vector<std::uint64_t> sums_; // indexed by shard
+    std::vector<bool> rebuilt_;       // indexed by shard
     std::unique_ptr<Flag[]> dirty_;
 };
 
-// The leaves of all shards that two nodes have in common, as a tree in which each node has `fan` children. Both nodes
-// see the same tree, so a number is enough to name a tree node. Level 0 is the root. The digest of a tree node is the
-// sum of its leaves: so nothing is stored, and two equal nodes find that out from the sums of their shards. Refers to
-// its arguments.
+// A Merkle tree with fanout `fan` over the leaves of the shards that two nodes share. Both nodes derive the same shape,
+// so a level and an index identify a tree node; level 0 is the root. An inner digest is the sum of the leaves below it,
+// so inner nodes need no storage, and two identical replicas are compared from their per-shard sums alone. Keeps
+// references to its constructor arguments.
 template <class Tree>
 class SharedDigestTree {
 public:
     static constexpr std::size_t fan = 16;
 
-    // `shards` are the shards of which both nodes are replicas, ascending.
+    // `shards` lists the shards that both nodes replicate, in ascending order.
     SharedDigestTree(const Tree& tree, const std::vector<ShardId>& shards)
         : tree_(tree), shards_(shards), leaves_(shards.size() * tree.leaves_per_shard()) {
         for (std::size_t width = 1; width < leaves_; width *= fan) ++levels_;

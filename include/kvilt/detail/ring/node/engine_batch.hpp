@@ -1,4 +1,4 @@
-// Several records for one node's engine that are written together: after a crash all of them are there, or none.
+// An atomic write batch for one node's engine: after a crash, either all of its records exist or none does.
 #pragma once
 
 #include <kvilt/detail/engine/engine.hpp>
@@ -7,7 +7,7 @@
 
 namespace kvilt::cluster {
 
-// Like Batch, but for the keys of the engine, which are longer than those of a user. Copies what it is given.
+// Like Batch, but for stored keys, which are longer than user keys. Copies its arguments.
 class EngineBatch {
 public:
     void add(Bytes stored_key, const Cell& cell) {
@@ -23,7 +23,7 @@ public:
 
     Bytes bytes() const noexcept { return {bytes_.data(), bytes_.size()}; }
     std::size_t count() const noexcept { return count_; }
-    bool grows() const noexcept { return grows_; } // whether a cell with a value makes the data larger
+    bool grows() const noexcept { return grows_; } // whether any cell has a value, and so grows the data
     bool is_metadata() const noexcept { return metadata_count_ == count_; }
 
 private:
@@ -41,8 +41,8 @@ private:
     bool grows_ = false;
 };
 
-// Readers see the records when it returns. The caller must sync where the log syncs every write: it may hold a lock
-// here for which other threads must not wait during a sync.
+// Commits the batch without syncing; the records are visible to readers on return. If the WAL syncs every write, the
+// caller must sync afterwards, because it may hold a lock here that must not be held during a sync.
 template <class P>
 Result<void> write_batch(engine::Engine<P>& engine, const EngineBatch& records) {
     const Bytes body = records.bytes();

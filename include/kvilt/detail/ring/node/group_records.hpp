@@ -1,4 +1,4 @@
-// What a node of a ring with leaders keeps about its groups, while the groups change.
+// Updates a node's per-group records when the groups of a ring with leaders change.
 // docs/decisions/0045-groups-only-split.md
 #pragma once
 
@@ -12,19 +12,20 @@
 
 namespace kvilt::cluster {
 
-// The names of a node's records about a group: see GroupState. An empty record is like none.
+// Names of a node's per-group records: see GroupState. An empty record is equivalent to a missing one.
 inline std::string vote_record(GroupId group) { return "vote/" + std::to_string(group); }
 inline std::string position_record(GroupId group) { return "position/" + std::to_string(group); }
 inline std::string terms_record(GroupId group) { return "terms/" + std::to_string(group); }
 
-// Collects changes of these records, to write them together. For one thread, while the node serves no requests.
+// Collects changes to these records and writes them atomically. Not thread-safe; use it only while the node serves no
+// requests.
 template <class P>
 class GroupRecords {
 public:
     explicit GroupRecords(const NodeMetadata<P>& metadata) : metadata_(metadata) {}
 
-    // A part of a group begins with the vote, the position and the terms of that group: what the node has of the writes
-    // to all shards of a group, in their order, is also what it has of the writes to some of them.
+    // A group that splits off inherits its parent's vote, position and terms. This is valid because a prefix of the
+    // parent's writes is also a prefix of the writes to any subset of its shards.
     Result<void> begin(GroupId group, GroupId former) {
         for (const auto name_of : {vote_record, position_record, terms_record}) {
             KVILT_TRY_ASSIGN(text, read(name_of(former)));
@@ -32,13 +33,13 @@ public:
         }
         return {};
     }
-    // The node has no write of the group any more. It remembers its vote.
+    // Records that the node has no writes of the group. Its vote is kept.
     Result<void> forget_writes(GroupId group) {
         KVILT_TRY(replace(position_record(group), {}));
         return replace(terms_record(group), {});
     }
 
-    // A crash may undo it until the engine is synced.
+    // Not durable until the engine is synced.
     Result<void> write(engine::EngineOf<P>& engine) const {
         EngineBatch records;
         for (const auto& [name, text] : changed_) records.put_metadata(StoredKey::own(name), text);

@@ -1,4 +1,4 @@
-// Hints: writes that a node stores for another node that is down, and delivers later (Dynamo, 4.6).
+// Hinted handoff: writes that a node stores for an unreachable replica and delivers later (Dynamo, 4.6).
 #pragma once
 
 #include <kvilt/detail/core/function_ref.hpp>
@@ -16,7 +16,7 @@ struct HintKey {
     NodeId node{};
     ShardId shard = 0;
     Bytes key{};
-    std::uint64_t fence_epoch = 0; // of the message that brings the hint
+    std::uint64_t fence_epoch = 0; // from the message that carries the hint
     StoredKey stored() const { return StoredKey::hint(node, shard, key); }
 };
 
@@ -28,9 +28,10 @@ struct Hint {
     Cell cell() const noexcept { return {Kind::put, stamp, value}; }
 };
 
-// One joined cell for each node and key, with the original stamps. A hint may be the only copy of an acknowledged
-// write. So it is removed only when its node has it, and never because of its age. When hints exceed `bytes_max`, new
-// ones are refused and counted in dropped(), and do not count for their writes. Thread-safe under threads::Many.
+// Stores one joined cell per target node and key, with the original stamps. A hint may be the only copy of an
+// acknowledged write, so it is removed only after delivery and never expires. Once the hints exceed `bytes_max`, new
+// ones are rejected, are counted in dropped(), and do not count toward the write quorum. Thread-safe under
+// threads::Many.
 template <class P>
 class Hints {
 public:
@@ -41,7 +42,7 @@ public:
     Hints(engine::EngineOf<P>& engine, NodeMetadata<P>& metadata, std::size_t bytes_max)
         : engine_(engine), updater_(engine), metadata_(metadata), bytes_max_(bytes_max) {}
 
-    // Counts the hints that are stored already.
+    // Counts the hints that are already stored.
     Result<void> open() {
         return walk(prefix(StoredKey::all_hints()), [&](Bytes stored, const Cell& cell) {
             add(stored_bytes(stored, cell));
@@ -50,8 +51,8 @@ public:
         });
     }
 
-    // Joins `cell` with the hint that is stored for this key. `now_us` is the wall clock's time. Errc::full;
-    // Errc::unavailable if there was a fence after the message was sent.
+    // Joins `cell` into the stored hint for this key. `now_us` is wall-clock time. Returns Errc::full if hint storage
+    // is full, and Errc::unavailable if the message predates the latest fence.
     Result<void> store_hint(const HintKey& hint_key, const Cell& cell, std::uint64_t now_us, bool sync,
                             engine::SyncBy sync_by = engine::SyncBy::commit) {
         std::string scratch;
@@ -79,7 +80,7 @@ public:
                                    [&](const Record& record) { use(unpack(record.cell).cell); });
     }
 
-    // Returns the hints for `node` after the hint `after`, or from the first one on; about `bytes_max` bytes.
+    // Returns about `bytes_max` bytes of hints for `node`, starting after `after`, or at the first hint if it is null.
     Result<std::vector<Hint>> next(NodeId node, const Hint* after, std::size_t bytes_max) const {
         std::vector<Hint> found;
         std::size_t bytes = 0;
@@ -106,7 +107,7 @@ public:
             made = Cell{.kind = Kind::tombstone};
             return true;
         };
-        // Nobody syncs it: after a power loss the hint is delivered again.
+        // Not synced: after a power loss, the hint is simply delivered again.
         KVILT_TRY_ASSIGN(gone, updater_.update_cold(stored, {}, decide, engine::SyncBy::caller));
         if (gone) remove(bytes);
         return {};
@@ -129,13 +130,13 @@ public:
             }
         }
     }
-    // Like store_hint(), for a hint that was stored for another node. It may exceed the limit.
+    // Like store_hint(), for a hint that is being readdressed from another target. May exceed the size limit.
     Result<void> store_moved(const HintKey& hint_key, const Cell& cell, std::uint64_t now_us) {
         std::string scratch;
         return put(hint_key, now_us, false, 0, joined(cell, scratch), ~std::size_t{0});
     }
 
-    // Whether open() found a hint with a long stamp.
+    // Returns whether open() found a hint for which has_long_stamp() is true.
     bool has_long_stamps() const noexcept { return has_long_stamps_; }
     std::uint64_t count() const noexcept { return count_.load(); }
     std::uint64_t bytes() const noexcept { return bytes_.load(); }
@@ -147,7 +148,7 @@ private:
                 std::string(cell.value)};
     }
 
-    // Chooses the join of `cell` and the present hint.
+    // Returns a Choose function that joins `cell` with the stored hint.
     static auto joined(const Cell& cell, std::string& scratch) {
         return [&cell, &scratch](const Cell* here, Cell& kept) -> engine::Decision {
             kept = cell;
@@ -188,7 +189,7 @@ private:
             if (before != 0) remove(before);
         } else if constexpr (P::durable) {
             if (sync_by == engine::SyncBy::commit && engine_.syncs({.sync = sync}))
-                return engine_.sync(); // the present hint says as much, but it may not be durable yet
+                return engine_.sync(); // the stored hint covers this one, but may not be durable yet
         }
         return {};
     }
@@ -198,8 +199,7 @@ private:
         std::uint64_t since_us;
     };
 
-    // A stored hint has eight more bytes than its cell: the time at which it was stored. Version 0.1.0 drops old hints
-    // by it.
+    // A stored hint prefixes the stamp with its 8-byte creation time, which version 0.1.0 uses to expire old hints.
     static Cell pack(const Cell& cell, std::uint64_t since_us, std::string& scratch) {
         scratch.clear();
         coding::append(scratch, since_us);
@@ -220,7 +220,7 @@ private:
     Result<void> walk(Range range, VisitCell visit) const {
         auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
         for (typename engine::Scan<typename P::Storage>::Verified verified; scan.next();) {
-            KVILT_TRY(scan.verify_current(verified)); // the receiver gives the hint a new checksum
+            KVILT_TRY(scan.verify_current(verified)); // the receiver will compute a new checksum
             if (!visit(scan.key(), unpack(scan.cell()).cell)) return {};
         }
         return scan.status();

@@ -1,4 +1,4 @@
-// Decides when a stamp is so long that it must be pruned, before writes are refused for its length.
+// Detects stamps that must be pruned before they grow long enough for writes to be rejected.
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -7,10 +7,10 @@
 
 namespace kvilt::cluster {
 
-// Whether the ring must prune the stamp of `cell` at once, instead of at the next repair().
+// Returns whether the stamp of `cell` must be pruned now rather than at the next repair().
 template <class C>
 bool has_long_stamp(const Cell& cell) {
-    constexpr std::size_t long_stamp_bytes = 1'024; // half of what a write may leave
+    constexpr std::size_t long_stamp_bytes = 1'024; // half the limit for a write's resulting stamp
     if constexpr (prunes<C>)
         return cell.stamp.size() > long_stamp_bytes && C::needs_pruning(cell);
     else

@@ -1,4 +1,4 @@
-// What a node knows about the members of its ring, and which shards it still receives from other nodes.
+// A node's view of the ring's membership, and the shards that it is still receiving.
 // docs/decisions/0042-a-shard-moves-by-a-fence.md
 #pragma once
 
@@ -15,7 +15,7 @@
 
 namespace kvilt::cluster {
 
-// The table that a node has recorded, if there is one. Errc::corruption if it is malformed.
+// Returns the member table that the node has recorded, if any, or Errc::corruption if it is malformed.
 template <class P>
 Result<std::optional<MemberTable>> read_member_table(const BasicNodeMetadata<P>& metadata) {
     KVILT_TRY_ASSIGN(text, metadata.read_text("members"));
@@ -25,7 +25,7 @@ Result<std::optional<MemberTable>> read_member_table(const BasicNodeMetadata<P>&
     return table;
 }
 
-// In a ring whose members cannot change.
+// Replaces NodeMembers in a ring whose membership cannot change.
 class FixedMembers {
 public:
     static constexpr bool has_table = false;
@@ -38,13 +38,15 @@ private:
     const PlacementBase& placement_;
 };
 
-// The node keeps two records about itself:
-//   members    the latest MemberTable, once the members have changed
-//   received   MemberTable::moves_version of the last moves by which it has received everything
-// In a ring with leaders a node that has received a shard goes on to refuse all requests for it until it records the
+// The node keeps two metadata records:
+// - "members": the latest MemberTable, once the membership has changed.
+// - "received": the MemberTable::moves_version of the last moves whose data it has received completely.
+//
+// In a ring with leaders, a node that has received a shard continues to reject all requests for it until it records the
 // next table: docs/decisions/0045-groups-only-split.md.
-// `placement` may belong to this node, or to all nodes of a process. No other thread may use the ring during open() and
-// adopt(); otherwise thread-safe under threads::Many.
+//
+// `placement` may be private to this node or shared by all nodes of the process. open() and adopt() require exclusive
+// access to the ring; the other functions are thread-safe under threads::Many.
 template <class P, class Placement>
 class NodeMembers {
 public:
@@ -55,8 +57,8 @@ public:
         : self_(self), placement_(placement), metadata_(metadata), replica_store_(replica_store), hints_(hints),
           version_(placement.placement_version()) {}
 
-    // Takes the newer table: that of this node, or that of the placement. In a ring whose members have never changed
-    // there is neither.
+    // Adopts the newer of this node's recorded table and the placement's table. Neither exists if the membership has
+    // never changed.
     Result<void> open(std::uint64_t now_us) {
         KVILT_TRY_ASSIGN(own, read_member_table(metadata_));
         KVILT_TRY_ASSIGN(received, metadata_.read("received"));
@@ -73,17 +75,17 @@ public:
         return enter(table, now_us);
     }
 
-    PlacementVersion version() const noexcept { return version_; } // of the table that this node has recorded
+    PlacementVersion version() const noexcept { return version_; } // of this node's recorded table
 
-    // The table that this node has recorded, as text; empty if there is none, or if all nodes of a process share the
-    // placement and this one has yet to record its table.
+    // Returns this node's recorded table, encoded. Empty if there is none, or if the placement is shared and this node
+    // has not recorded its table yet.
     std::string table_text() const {
         const bool recorded = placement_.members_version() != 0 && version_ == placement_.placement_version();
         return recorded ? placement_.members().text() : std::string();
     }
 
-    // Records the table durably and follows it. Shards that the node is to receive are emptied first: an old value
-    // could be left there whose tombstone has been purged since.
+    // Durably records the table and applies it. Shards that the node is about to receive are emptied first, because
+    // they could still hold an old value whose tombstone has since been purged.
     Result<void> adopt(const MemberTable& table, std::uint64_t now_us) {
         if (!placement_.accepts(table)) return of_another_ring();
         replica_store_.follow(placement_.splits()); // another node of this process may have changed the placement
@@ -96,7 +98,7 @@ public:
         for (const ShardMove& move : table.moves)
             if (move.to == self_ && !held(move.shard))
                 KVILT_TRY(replica_store_.erase_shard(table.origin(move.shard, replica_store_.shards())));
-        std::vector<ShardId> given_up; // also new shards of which an earlier table had taken the keys
+        std::vector<ShardId> given_up; // includes new shards whose keys an earlier table had already moved away
         for (ShardId shard = 0; shard < table.shards(); ++shard)
             if (!table.holds(shard, self_) && (shard >= shards_before || held(shard))) given_up.push_back(shard);
         if constexpr (has_groups) KVILT_TRY(enter_groups(table, own ? &*own : nullptr, held));
@@ -109,16 +111,16 @@ public:
         return enter(table, now_us);
     }
 
-    // Follows the placement if this node has not recorded its table. That happens in one process, where all nodes share
-    // the placement, if a change has told only some of them.
+    // Adopts the placement's table if this node has not recorded it yet. That happens when the nodes of a process share
+    // the placement and a change reached only some of them.
     Result<void> catch_up(std::uint64_t now_us) {
         if (version_ == placement_.placement_version()) return {};
         return adopt(placement_.members(), now_us);
     }
 
-    // ---- shards that this node receives
+    // ---- incoming shards
 
-    // Whether this node may lack data of the shard, and so must not show it.
+    // Returns whether this node may lack data of the shard, and so must not serve it.
     [[gnu::always_inline]] bool lacks(ShardId shard) const noexcept {
         if constexpr (has_groups)
             return !moves_.empty() && is_received(shard);
@@ -130,19 +132,18 @@ public:
 
     std::uint64_t moves_version() const noexcept { return moves_version_; }
 
-    // Call it when the node has everything that the others had of the shards of these moves. Does nothing if other
-    // shards are moving by now.
+    // Call once the node has received everything that the others had for the moves of `version`. Does nothing if other
+    // moves have started since.
     Result<void> finish_receiving(std::uint64_t version) {
         if (version != moves_version_ || !receives()) return {};
-        KVILT_TRY(metadata_.write_durably("received", version)); // and, before it, all that was received
+        KVILT_TRY(metadata_.write_durably("received", version)); // also syncs all received data
         received_version_ = version;
         receives_.store(false, std::memory_order_release);
         return {};
     }
     std::uint64_t received_version() const noexcept { return received_version_; }
 
-    // Erases the data of shards that other nodes have taken over. If the node stops before, it does so after it has
-    // opened again.
+    // Erases the shards that other nodes have taken over. If the node stops first, it erases them after reopening.
     Result<void> erase_given_up() {
         while (!given_up_.empty()) {
             if (!placement_.holds(given_up_.back(), self_)) KVILT_TRY(replica_store_.erase_shard(given_up_.back()));
@@ -154,7 +155,7 @@ public:
 private:
     static constexpr bool has_groups = requires(const Placement& placement) { placement.begin_group(); };
 
-    // In a ring with leaders. The node has nothing of the groups that it will receive.
+    // Updates the per-group records in a ring with leaders. The node has no writes of the groups that it will receive.
     template <class Held>
     Result<void> enter_groups(const MemberTable& table, const MemberTable* before, Held held) {
         GroupRecords<P> records(metadata_);
@@ -175,7 +176,7 @@ private:
         return at != moves_.end() && at->shard == shard;
     }
 
-    // The table is durable. This is done again after a crash.
+    // Applies a table that is already durable. Runs again after a crash.
     Result<void> enter(const MemberTable& table, std::uint64_t now_us) {
         version_ = Placement::version_of(table);
         moves_.clear();
@@ -188,8 +189,9 @@ private:
         return metadata_.make_durable();
     }
 
-    // Hints for a node that is no replica of their shard any more go to all that are: this node may have missed the
-    // table that said who took its place. The keys of hints may belong to another shard after a split.
+    // Readdresses hints whose target is no longer a replica of the shard. They go to all current replicas, because this
+    // node may have missed the table that named the target's successor. After a split, a hint's key may also belong to
+    // another shard.
     Result<void> readdress_hints(const MemberTable& table, std::uint64_t now_us) {
         const std::uint64_t fence_epoch = metadata_.fence_epoch();
         const auto is_stray = [&](NodeId node, ShardId shard, Bytes key) {
@@ -216,7 +218,7 @@ private:
     ReplicaStore<P>& replica_store_;
     Hints<P>& hints_;
     PlacementVersion version_;
-    std::vector<ShardMove> moves_{}; // to this node, ascending by shard
+    std::vector<ShardMove> moves_{}; // incoming moves, ascending by shard
     std::uint64_t moves_version_ = 0;
     std::uint64_t received_version_ = 0;
     std::vector<ShardId> given_up_{};

@@ -1,4 +1,4 @@
-// What a node keeps about itself across restarts, as records of its own engine.
+// Per-node state that survives restarts, stored as records in the node's own engine.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -15,29 +15,31 @@
 
 namespace kvilt::cluster {
 
-//   incarnation   number of the present run: stamps of an earlier run may have been lost with power
-//   closed        1 after an orderly close, which loses nothing: the next run keeps the incarnation
-//   ended         at the end of a run without a close: says in which run of the machine, and with which incarnation
-//   digests       DigestTree::text of the stored records, after an orderly close
-//   era           fence epoch: the number of the last fence
-//   time          a time not before any time that was ever stored here
-//   borrowed      the last fallback incarnation that is reserved
-//   members       MemberTable::text, if the members of the ring have changed
-//   received      the version of the last moves by which this node has received everything: see NodeMembers
-//   compared      when maintenance has last compared all replicas, in microseconds since 1970
-//   checked       when it has last checked all files of this node
+// The records, by name:
+//   incarnation   identifies the current run, because a power loss may have destroyed the stamps of an earlier one
+//   closed        1 after a clean close, which loses nothing, so the next run keeps the incarnation
+//   ended         written at a shutdown without close(): a hash of the machine's boot id and the incarnation
+//   digests       the encoded DigestTree, written at a clean close
+//   era           the fence epoch
+//   time          an upper bound on every timestamp ever stored on this node
+//   borrowed      the highest reserved fallback incarnation
+//   members       the encoded MemberTable, if the membership has changed
+//   received      the version of the last moves whose data this node has received completely: see NodeMembers
+//   compared      the time of the last full anti-entropy round, in microseconds since 1970
+//   checked       the time of this node's last complete scrub
 //   expiry        1 if the ring has ever stored a value with a TTL: see TtlState
-//   whole         1 if the node has all keys that it is a replica of. A rebuild that did not finish leaves no such
-//                 record, and the node must not answer
-// Thread-safe under threads::Many. All records are in one log, so each number survives whenever a later record does.
+//   whole         1 if the node has all keys that it replicates. An unfinished rebuild leaves no such record, and the
+//                 node must then not serve requests
+//
+// Thread-safe under threads::Many. All records share one WAL, so a record survives a crash whenever a later one does.
 template <class P>
 class BasicNodeMetadata {
 public:
     explicit BasicNodeMetadata(engine::Engine<P>& engine) : engine_(engine) {}
 
-    // Begins a run, which gets a new incarnation unless the last run was closed orderly. Call make_durable() before
-    // anybody gets a stamp with it. `random` gives the number where nothing is on disk, and the first number on a new
-    // disk, which may replace another one.
+    // Starts a run, with a new incarnation unless the previous run closed cleanly. Call make_durable() before issuing a
+    // stamp with it. The incarnation is random for in-memory nodes, and also for the first run on a disk, which may be
+    // a replacement for another disk.
     Result<void> open(const Environment& environment) {
         Random& random = *environment.random;
         KVILT_TRY_ASSIGN(life, read("incarnation"));
@@ -59,8 +61,7 @@ public:
         return write("incarnation", incarnation_);
     }
 
-    // Reads all records about this node, and all its hints. After that, nothing that a node reads when it starts is
-    // damaged.
+    // Reads all metadata records and hints, to verify that nothing the node reads at startup is corrupt.
     Result<void> check_readable() const {
         std::vector<std::string> stored{std::string(Bytes(StoredKey::own("a name that no record has")))};
         for (const Range& range : {prefix(StoredKey::own({})), prefix(StoredKey::all_hints())}) {
@@ -69,27 +70,28 @@ public:
                 if (scan.key().front() == stored.front().front()) stored.emplace_back(scan.key());
             KVILT_TRY(scan.status());
         }
-        for (const std::string& key : stored) // a look-up also reads filters
+        for (const std::string& key : stored) // a point lookup also reads the filters
             KVILT_TRY(view_stored(key, [](Bytes) {}));
         return {};
     }
 
-    // Whether the last run ended with an orderly close, so that the digests it left are right.
+    // Returns whether the previous run closed cleanly, so that its saved digests are valid.
     bool closed_cleanly() const noexcept { return closed_cleanly_; }
-    // The same after a run that ended without a close, if its log has everything.
+    // Returns whether the previous run lost no writes: it closed cleanly, or ended with everything still in its WAL.
     bool lost_nothing() const noexcept { return lost_nothing_; }
     bool is_first_run() const noexcept { return is_first_run_; }
 
-    // Call it last: no stamp may be made afterwards.
+    // Call last: no stamp may be issued afterwards.
     Result<void> mark_closed() { return write_durably("closed", 1); }
 
-    // Call it last if the node ends without a close, but orderly. Its log has everything until the machine restarts.
+    // Call last if the node shuts down in an orderly way but without close(). Its WAL is complete until the machine
+    // reboots.
     Result<void> mark_ended(const Clock& clock) {
         const std::uint64_t ended = end_of_run(clock, incarnation_);
         return ended == 0 ? Result<void>{} : write("ended", ended);
     }
 
-    // A number not below the count of all writes that this engine has ever taken.
+    // Returns an upper bound on the number of writes that this engine has ever accepted.
     std::uint64_t writes() const noexcept { return engine_.last_sequence(); }
 
     Result<bool> is_complete() const {
@@ -103,15 +105,14 @@ public:
     std::uint64_t fence_epoch() const noexcept { return fence_epoch_.load(std::memory_order_acquire); }
     std::uint64_t time() const noexcept { return time_.load(std::memory_order_acquire); }
 
-    // Errc::unavailable if a message with this fence epoch is from before the last fence. Call it together with the
-    // write, under the engine's writer lock: after an earlier check the thread might be delayed until the fence is
-    // over.
+    // Returns Errc::unavailable if `fence_epoch` predates the latest fence. Call under the engine's writer lock, as
+    // part of the write: a thread that checked earlier could be delayed until after the fence.
     Result<void> admit(std::uint64_t fence_epoch) const {
         if (fence_epoch >= this->fence_epoch()) return {};
         return failure(Errc::unavailable, "serve", "the message was sent before the latest fence");
     }
 
-    // Makes the number durable before this node accepts anything with the new fence epoch.
+    // Makes the fence epoch durable before this node accepts any request that carries it.
     Result<void> set_fence_epoch(std::uint64_t fence_epoch) {
         const std::lock_guard lock(mutex_);
         if (fence_epoch <= fence_epoch_.load()) return {};
@@ -120,20 +121,21 @@ public:
         return {};
     }
 
-    // Call it before a cell with this time is written. It writes only when the time exceeds the reserved one, and then
-    // reserves `step` more, so that most calls cost nothing.
+    // Call before writing a cell with this timestamp. Persists a new high-water mark, `step` ahead, only when `time`
+    // exceeds the current one, so most calls do no I/O.
     [[gnu::always_inline]] Result<void> reserve_time(std::uint64_t time, std::uint64_t step) {
         if (time <= time_.load(std::memory_order_acquire)) [[likely]]
             return {};
         return step_to(time, step);
     }
 
-    // ---- fallback incarnations: in the upper half of the numbers, for stamps that a fallback node makes for a replica
+    // ---- fallback incarnations: numbers with the high bit set, for stamps that a fallback node issues for a replica
     //
-    // Whoever reads a stamp assumes that its author knew all its earlier stamps of the same incarnation. But a fallback
-    // node forgets a hint when it is delivered. So that ends its fallback incarnation, and later stamps get a new one.
+    // Readers of a stamp assume that its author knew all of its own earlier stamps in that incarnation. A fallback
+    // node, however, forgets a hint once it is delivered. Delivery therefore ends the fallback incarnation, and later
+    // stamps use a new one.
 
-    // Makes so many numbers durable in advance that take_fallback_incarnation() need not write.
+    // Durably reserves a block of numbers, so that take_fallback_incarnation() does not have to write.
     Result<void> reserve_fallback_incarnations() {
         if (fallback_incarnation_max_.load() - fallback_incarnation_.load() > fallback_incarnations_reserved / 2)
             [[likely]]
@@ -146,7 +148,8 @@ public:
         return {};
     }
 
-    // Call it under the engine's writer lock, like the next one. Errc::unavailable if all reserved numbers are used up.
+    // Call this and end_fallback_incarnation() under the engine's writer lock. Returns Errc::unavailable if the
+    // reserved numbers are exhausted.
     Result<void> take_fallback_incarnation(std::uint32_t& life) {
         if (fallback_incarnation_ended_) {
             if (fallback_incarnation_.load() == fallback_incarnation_max_.load())
@@ -161,10 +164,10 @@ public:
 
     using UseValue = kvilt::detail::FunctionRef<void(Bytes)>;
 
-    // Calls use() with the record of this name. Returns false if there is none.
+    // Calls use() with the named record. Returns false if there is none.
     Result<bool> view(Bytes name, UseValue use) const { return view_stored(StoredKey::own(name), use); }
 
-    // Reads another number of this node by its name; 0 if there is none.
+    // Returns the named numeric record, or 0 if there is none.
     Result<std::uint64_t> read(Bytes name) const {
         std::uint64_t number = 0;
         KVILT_TRY(view(name, [&](Bytes value) {
@@ -179,7 +182,7 @@ public:
         return text;
     }
     Result<void> write_text(Bytes name, Bytes text) { return engine_.write(StoredKey::own(name), text, Always(), {}); }
-    // The same for a text without which the node cannot go on: it may exceed the memory budget.
+    // Like write_text(), for records that the node cannot run without. May exceed the memory budget.
     Result<void> write_own(Bytes name, Bytes text) { return engine_.put_metadata(StoredKey::own(name), text); }
 
     Result<void> write_durably(Bytes name, std::uint64_t number) {
@@ -193,7 +196,7 @@ public:
         return engine_.put_metadata(StoredKey::own(name), {text, sizeof text});
     }
 
-    // Makes everything in the engine durable, as far as its log and tables can.
+    // Makes everything in the engine as durable as its log and table policies allow.
     Result<void> make_durable() {
         if constexpr (P::durable)
             return engine_.sync();
@@ -208,7 +211,8 @@ private:
         return kvilt::detail::view_value(engine_, stored_key, {}, use);
     }
 
-    // 0 if the log may lose writes when the process ends, or if nobody knows whether the machine has restarted.
+    // Returns a token for this boot and incarnation, or 0 if the WAL can lose writes at process exit or reboots cannot
+    // be detected.
     static std::uint64_t end_of_run(const Clock& clock, std::uint64_t incarnation) {
         if constexpr (P::LogKind::provides.has(Capability::survives_process))
             return clock.boot_id() == 0 ? 0 : mix(clock.boot_id(), incarnation);
@@ -231,7 +235,7 @@ private:
     bool is_first_run_ = false;
     static constexpr std::uint64_t fallback_incarnations_reserved = 64;
 
-    bool fallback_incarnation_ended_ = true; // under the engine's writer lock
+    bool fallback_incarnation_ended_ = true; // guarded by the engine's writer lock
     typename P::Threads::template Atomic<std::uint64_t> fallback_incarnation_{0};
     typename P::Threads::template Atomic<std::uint64_t> fallback_incarnation_max_{0};
     typename P::Threads::template Atomic<std::uint64_t> fence_epoch_{0};

@@ -1,4 +1,4 @@
-// Carries out the requests of anti-entropy, hinted handoff, purges and fences.
+// Handles anti-entropy, hint delivery, purge and fence requests.
 #pragma once
 
 #include <kvilt/detail/ring/node/hints.hpp>
@@ -21,7 +21,7 @@ Result<void> check_stamp(const Cell& cell) {
     return failure(Errc::corruption, "write", "a cell has a malformed stamp");
 }
 
-// RequestHandler passes these requests on once it has admitted them. Thread-safe under threads::Many.
+// RequestHandler forwards these requests after admitting them. Thread-safe under threads::Many.
 template <class P>
 class RepairHandler {
 public:
@@ -33,7 +33,7 @@ public:
         : metadata_(metadata), replica_store_(replica_store), comparer_(comparer), hints_(hints),
           coordinator_(coordinator) {}
 
-    // Replies only if it succeeds. Errc::invalid_argument for other kinds of requests.
+    // Replies only on success. Returns Errc::invalid_argument for any other kind of request.
     Result<void> handle(const Message& request, Message& reply, ReplySink& sink) {
         switch (request.kind) {
         case MessageKind::digests:
@@ -56,7 +56,7 @@ public:
         }
     }
 
-    // Makes this node's future stamps later than the times in the request, also after a restart.
+    // Makes this node's future stamps later than the timestamps in the request, even after a restart.
     Result<void> adopt_times(const Message& request) {
         for (const std::uint64_t time : payload::decode_numbers<std::uint64_t>(request.context)) {
             coordinator_.adopt(time);
@@ -66,7 +66,7 @@ public:
     }
 
 private:
-    // ---- repair
+    // ---- anti-entropy
 
     Result<void> compare(const Message& request, Message& reply, ReplySink& sink) {
         const auto common = request.context.empty() ? coordinator_.placement().common(coordinator_.self(), request.from)
@@ -82,8 +82,8 @@ private:
         return {};
     }
 
-    // Takes cells that other nodes have stored already, with one device sync for all of them, and returns the cells
-    // that the sender wants.
+    // Stores cells from other replicas, with a single sync for all of them, and returns the cells that the sender asked
+    // for.
     Result<void> exchange(const Message& request, Message& reply, ReplySink& sink) {
         KVILT_TRY(store_cells(request.payload, request.sync, request.fence_epoch));
         std::string cells;
@@ -122,7 +122,7 @@ private:
         return read ? Result<void>{} : malformed_message();
     }
 
-    // ---- tombstones that all replicas have: see PurgeOperation
+    // ---- tombstone purge: see PurgeOperation
 
     // Returns the tombstone that replaces `cell` if all its values have expired at `now`. In a ring with leaders, only
     // the leader may replace a value, so the result is always empty.
@@ -134,7 +134,7 @@ private:
         return std::nullopt;
     }
 
-    // Values that have expired become tombstones here.
+    // Lists a shard's purgeable cells. Expired values are converted to tombstones first.
     Result<void> erased(const Message& request, Message& reply, ReplySink& sink) {
         std::string key_digests;
         std::string expired, scratch;
@@ -155,7 +155,8 @@ private:
         return {};
     }
 
-    // If this node still has the value of a tombstone, it takes the tombstone, whatever its own clock shows.
+    // Confirms the listed cells that this node also has. If it still has the value from which an expiry tombstone was
+    // made, it adopts the tombstone regardless of its own clock.
     Result<void> confirm(const Message& request, Message& reply, ReplySink& sink) {
         std::string same;
         std::string expired, scratch;
@@ -180,10 +181,11 @@ private:
         return {};
     }
 
-    // From now on, also after a restart, this node only makes stamps that are later than the purged tombstones.
-    // Otherwise a new write would lose to a tombstone on replicas that still have it, and win on the others.
+    // From now on, even after a restart, this node issues only stamps later than the purged tombstones. Otherwise a new
+    // write would lose to a tombstone on replicas that still have it, and win on the others.
     Result<void> fence(const Message& request, Message& reply, ReplySink& sink) {
-        // A purge names times. Its fence must be new here: requests from before it may have the number of a former one.
+        // Only a purge sends timestamps. Its fence epoch must be new to this node, because requests from before the
+        // purge may carry the epoch of an earlier fence.
         if (!request.context.empty() && request.new_fence_epoch <= metadata_.fence_epoch())
             return failure(Errc::unavailable, "fence", "a concurrent fence took precedence: try again");
         KVILT_TRY(adopt_times(request));
@@ -191,7 +193,7 @@ private:
         coordinator_.learn_fence_epoch(request.new_fence_epoch);
         const std::string time = coordinator_.encode_latest_time();
         reply.has_hints = hints_.count() != 0;
-        reply.context = time; // later than what was purged before
+        reply.context = time; // later than everything purged earlier
         sink.reply(reply);
         return {};
     }

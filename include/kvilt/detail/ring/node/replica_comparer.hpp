@@ -1,4 +1,4 @@
-// Answers another node that compares its replicas with those of this node.
+// Serves the Merkle tree side of anti-entropy.
 #pragma once
 
 #include <kvilt/detail/ring/node/replica_store.hpp>
@@ -11,15 +11,15 @@
 
 namespace kvilt::cluster {
 
-// Both nodes use it, and so build the same tree over the shards that they have in common. Thread-safe under
-// threads::Many.
+// Both nodes use this class, so they build the same tree over their shared shards. Thread-safe under threads::Many.
 template <class P>
 class ReplicaComparer {
 public:
     explicit ReplicaComparer(ReplicaStore<P>& replica_store) : replica_store_(replica_store) {}
 
-    // Returns the digests (u64) of the tree nodes (u32) in `nodes` on `level`. Level 0 first brings the tree up to
-    // date. So does any level if this node has restarted since level 0, or the other one would find nothing here.
+    // Returns the u64 digests of the tree nodes on `level` whose u32 indexes are in `nodes`. A request for level 0
+    // refreshes the tree first. So does any other level if this node has restarted since then, because its leaves would
+    // otherwise appear empty.
     Result<std::string> digests(const std::vector<ShardId>& common, std::uint64_t level, Bytes nodes) {
         const std::lock_guard lock(mutex_);
         for (const ShardId shard : common)
@@ -32,7 +32,7 @@ public:
         return payload::encode_numbers(digests);
     }
 
-    // Returns keys and digests of the cells in `leaves`, in the order of shards and keys. `leaves` must ascend.
+    // Returns the keys and cell digests in `leaves`, ordered by shard and key. `leaves` must be ascending.
     Result<std::string> key_digests(const std::vector<ShardId>& common, const std::vector<std::uint32_t>& leaves) {
         std::string key_digests;
         const std::size_t per_shard = replica_store_.tree().leaves_per_shard();

@@ -1,4 +1,4 @@
-// The keys that a node is a replica of: one joined cell for each key.
+// The data that a node stores as a replica: one joined cell per key.
 #pragma once
 
 #include <kvilt/detail/core/function_ref.hpp>
@@ -18,12 +18,12 @@
 namespace kvilt::cluster {
 
 using UseCell = kvilt::detail::FunctionRef<void(const Cell&)>;
-// Gets a key and its cell, and returns whether to continue.
+// Receives a key and its cell, and returns whether to continue.
 using VisitCell = kvilt::detail::FunctionRef<bool(Bytes, const Cell&)>;
 
-// Every write is joined with the stored cell, under the engine's writer lock. So the newest record of a key is the join
-// of all that this node was ever told about it, and neither reads nor compaction join anything. Thread-safe under
-// threads::Many.
+// Every write is joined with the stored cell under the engine's writer lock. The newest record of a key is therefore
+// the join of every write that this node has received for it, and neither reads nor compactions need to merge.
+// Thread-safe under threads::Many.
 template <class P>
 class ReplicaStore {
 public:
@@ -34,7 +34,7 @@ public:
         : engine_(engine), updater_(engine), metadata_(metadata), shards_(shards), tree_(shards),
           newest_(metadata.time()) {}
 
-    // Takes over what is new in the list. Not while others use this object.
+    // Applies the splits that are not applied yet. Requires exclusive access.
     void follow(const std::vector<ShardSplit>& splits) {
         for (; splits_ < splits.size(); ++splits_) {
             shards_.split(splits[splits_]);
@@ -56,9 +56,9 @@ public:
         return read_cold(shard, key, [&](const Cell& cell) { payload::append_cell(cells, shard, key, cell); });
     }
 
-    // Joins `cell` with the stored cell. Returns true if that changes the stored cell. In either case the cell is as
-    // durable as `sync` asks when the call returns. Errc::unavailable if there was a fence after `fence_epoch`, that of
-    // the message that brings the cell.
+    // Joins `cell` with the stored cell and returns whether the stored cell changed. Either way, the cell is as durable
+    // as `sync` requires on return. `fence_epoch` comes from the message that carried the cell; returns
+    // Errc::unavailable if there has been a fence since.
     [[gnu::always_inline]] Result<bool> write(ShardId shard, Bytes key, const Cell& cell, bool sync,
                                               std::uint64_t fence_epoch,
                                               engine::SyncBy sync_by = engine::SyncBy::commit) {
@@ -80,7 +80,7 @@ public:
         auto written = updater_.update(
             stored(shard, key), {.sync = sync}, [&] { return !newest_wins || time <= newest_; }, join, sync_by);
         if (syncs) end_synced(Unsynced::slot_of(leaf));
-        if (written.value_or(true)) // after an error, too: the cell may be stored although its sync failed
+        if (written.value_or(true)) // also on error: the cell may be stored even though its sync failed
             tree_.mark_dirty(leaf);
         else if (sync_by == engine::SyncBy::commit)
             KVILT_TRY(sync_if_needed(sync));
@@ -97,8 +97,9 @@ public:
         return updater_.prepare(stored(shard, key), extra_bytes);
     }
 
-    // Stores the cell that make(const Cell* present, std::string& scratch) -> Result<Cell> returns, and copies it to
-    // `result`. `fence_epoch` as above. With SyncBy::caller, a later write() of the same cell makes it durable.
+    // Stores the cell returned by make(const Cell* present, std::string& scratch) -> Result<Cell>, and copies it to
+    // `result`. `fence_epoch` is as for write(). With SyncBy::caller, a later write() of the same cell makes it
+    // durable.
     template <class Make>
     Result<bool> update(ShardId shard, Bytes key, Make make, bool sync, CellBuffer& result, std::uint64_t fence_epoch,
                         engine::SyncBy sync_by = engine::SyncBy::commit) {
@@ -115,12 +116,11 @@ public:
         const bool syncs = sync_by == engine::SyncBy::commit && begin_synced(sync, leaf);
         auto written = update_record(stored(shard, key), {.sync = sync}, decide, sync_by);
         if (syncs) end_synced(Unsynced::slot_of(leaf));
-        tree_.mark_dirty(leaf); // after an error, too
+        tree_.mark_dirty(leaf); // also on error
         return written;
     }
 
-    // write_many() calls write_cold() with SyncBy::caller. One sync at the end makes all its writes as
-    // durable as `sync` asks.
+    // Runs write_many(), which calls write_cold() with SyncBy::caller, and then syncs once as `sync` requires.
     Result<void> write_and_sync(bool sync, kvilt::detail::FunctionRef<Result<void>()> write_many) {
         const bool syncs = P::durable && engine_.syncs({.sync = sync});
         if (syncs) unsynced_.begin(Unsynced::every_slot);
@@ -130,7 +130,7 @@ public:
         return written ? std::move(safe) : std::move(written);
     }
 
-    // Call it after a read whose result must survive power loss. It syncs if a durable write to this key is still in
+    // Call after a read whose result must survive power loss. Syncs if a durable write to this key is still in
     // progress.
     Result<void> sync_before_read(ShardId shard, Bytes key) {
         const bool is_unsynced = has_deferred_syncs_.load() ||
@@ -141,16 +141,16 @@ public:
         return has_deferred_syncs_.load() || unsynced_.any() ? sync_if_needed(true) : Result<void>{};
     }
 
-    // Syncs if the log syncs every write, or if `sync` asks for it. Another call may have written the cell and not
-    // synced it yet.
+    // Syncs if the WAL syncs every write or `sync` is set. Another call may have written the cell without syncing it
+    // yet.
     Result<void> sync_if_needed(bool sync) {
         if constexpr (P::durable)
             if (engine_.syncs({.sync = sync})) return engine_.sync();
         return {};
     }
 
-    // Whether `cell` is a tombstone, or has a stamp that can be pruned. Both may happen once all replicas have the same
-    // cell.
+    // Returns whether `cell` is a tombstone that can be purged, or has a stamp that can be pruned, once all replicas
+    // have the same cell.
     static bool can_forget(const Cell& cell) {
         if (C::values(cell) == 0) return true;
         if constexpr (prunes<C>)
@@ -175,7 +175,7 @@ public:
         return {};
     }
 
-    // Removes everything that the node has of a shard, of which it is no replica.
+    // Removes all data of a shard that this node does not replicate.
     Result<void> erase_shard(ShardId shard) {
         constexpr std::size_t keys_at_once = 1'000;
         const auto erase = [](const Record* present, Cell& made) -> engine::Decision {
@@ -195,9 +195,9 @@ public:
         }
     }
 
-    // Calls visit(key, cell) -> bool for the records of a shard until it returns false: upwards from `from`, or in
-    // reverse downwards from the last key below `from` (empty: from the last key).
-    // Repair, rebuild and catch-up give the cells new checksums on other nodes, so each cell is verified first.
+    // Calls visit(key, cell) for the records of a shard until it returns false. Iterates forward from `from`, or in
+    // reverse from the last key below `from` (from the shard's last key if `from` is empty). Each cell's checksum is
+    // verified first, because repair, rebuild and catch-up give the cell a new checksum on another node.
     Result<void> walk(ShardId shard, Bytes from, bool reverse, VisitCell visit) const {
         return walk_for<WalkFor::copy>(shard, from, reverse, visit);
     }
@@ -227,7 +227,7 @@ public:
         });
     }
 
-    // The key of the engine that has the cell.
+    // Returns the engine key under which the cell is stored.
     [[gnu::always_inline]] StoredKey stored(ShardId shard, Bytes key) const {
         return StoredKey::data(shards_.number(shard), key);
     }
@@ -236,14 +236,14 @@ public:
     const Tree& tree() const noexcept { return tree_; }
 
 private:
-    // If only the time decides, a cell that is newer than everything here replaces the present one, which need not be
-    // read.
+    // If the timestamp alone decides, a cell newer than everything on this node replaces the stored cell without
+    // reading it.
     static constexpr bool newest_wins = C::total_order && !C::needs_current_value;
-    // A node that restarts makes stamps up to this far ahead of its clock. A fifth of the default `drift_max`, so
-    // that other nodes do not refuse them.
+    // After a restart, a node's stamps can be up to this far ahead of its clock. It is a fifth of the default
+    // `drift_max`, so that other nodes do not reject them.
     static constexpr std::uint64_t time_step = std::uint64_t{100'000} << 12; // us, shifted as in a hybrid clock
 
-    // Clients' writes take this path only if the conflict policy needs the current value.
+    // Client writes take this path only if the conflict policy needs the current value.
     template <class Decide>
     [[gnu::always_inline]] Result<bool> update_record(Bytes stored_key, const WriteOptions& options, Decide& decide,
                                                       engine::SyncBy sync_by) {
@@ -253,7 +253,7 @@ private:
             return updater_.update_cold(stored_key, options, decide, sync_by);
     }
 
-    // A walk for a client's scan checks only what every read checks.
+    // A client scan performs only the checks of an ordinary read.
     enum class WalkFor : bool { copy, client };
 
     template <WalkFor purpose, class Visit>
@@ -297,7 +297,7 @@ private:
         if (syncs) unsynced_.begin(Unsynced::slot_of(leaf));
         return syncs;
     }
-    // After a failed sync the write stays counted, so that readers ask for another sync.
+    // After a failed sync, the write remains counted, so that readers request another sync.
     [[gnu::always_inline]] void end_synced(std::size_t slot) {
         if (engine_.healthy()) unsynced_.end(slot);
     }
@@ -306,12 +306,12 @@ private:
     engine::Updater<typename P::Storage> updater_;
     NodeMetadata<P>& metadata_;
     StoredShards shards_;
-    std::size_t splits_ = 0; // in shards_
+    std::size_t splits_ = 0; // number of splits applied to shards_
     Tree tree_;
     Unsynced unsynced_{};
-    // Set for good by the first update that leaves its sync to a later request, which unsynced_ cannot track.
+    // Set permanently by the first update that defers its sync to a later request, which unsynced_ cannot track.
     typename P::Threads::template Atomic<bool> has_deferred_syncs_{false};
-    std::uint64_t newest_; // not below the time of any cell here; under the engine's writer lock
+    std::uint64_t newest_; // upper bound on all stored timestamps; guarded by the engine's writer lock
 };
 
 } // namespace kvilt::cluster

@@ -1,4 +1,4 @@
-// Carries out the requests that other nodes send to this one.
+// Handles the requests that a node receives from coordinators.
 #pragma once
 
 #include <kvilt/detail/ring/node/damage.hpp>
@@ -35,7 +35,7 @@ public:
         }
     }
 
-    // Refuses requests of another placement, or from before a fence.
+    // Rejects requests that carry another placement version or predate the latest fence.
     [[gnu::always_inline]] Result<void> admit(const Message& request) const {
         if (is_current(request)) [[likely]]
             return {};
@@ -53,7 +53,7 @@ public:
         if constexpr (P::Threads::many)
             if (kvilt::detail::NoWait::absorb(error)) return;
         if (is_damage(error)) corruption_errors_.fetch_add(1);
-        const std::string why = error.reason(); // the coordinator names operation and code
+        const std::string why = error.reason(); // the coordinator adds the operation name and error code
         const std::string time = coordinator_.encode_latest_time();
         reply.error = error.code;
         reply.cell.reset();
@@ -63,10 +63,10 @@ public:
         sink.reply(reply);
     }
 
-    // Writes that came when a later one was stored already.
+    // Counts writes that arrived after a newer version was already stored.
     std::uint64_t superseded_writes() const noexcept { return superseded_writes_.load(); }
     std::uint64_t corruption_errors() const noexcept { return corruption_errors_.load(); }
-    // Writes that this replica lacks because it could not store them.
+    // Counts writes that this replica is missing because it failed to store them.
     std::uint64_t failed_writes() const noexcept { return failed_writes_.load(); }
 
 private:
@@ -96,7 +96,7 @@ private:
         }
     }
 
-    // Requests that are rare enough that a few more instructions do not matter.
+    // Handles requests that are off the hot path.
     Result<void> handle_rare(const Message& request, Message& reply, ReplySink& sink) {
         switch (request.kind) {
         case MessageKind::update:
@@ -115,7 +115,7 @@ private:
         }
     }
 
-    // A damaged copy gives an error and is never sent. With `sync`, a copy is made durable before it is sent.
+    // A corrupt cell produces an error and is never sent. With `sync`, the cell is made durable before it is sent.
     [[gnu::always_inline]] Result<void> read(const Message& request, Message& reply, ReplySink& sink) {
         if (lacks_data(request)) [[unlikely]]
             return still_receives();
@@ -125,7 +125,7 @@ private:
             replied = true;
             if (request.sync && !(safe = replica_store_.sync_before_read(request.shard, request.key))) return;
             reply.cell = cell;
-            sink.reply(reply); // within the call, while the bytes are valid
+            sink.reply(reply); // inside the callback, while the bytes are valid
         };
         KVILT_TRY(request.hinted_for == no_node ? replica_store_.read(request.shard, request.key, answer)
                                                 : hints_.read(request.hinted_for, request.shard, request.key, answer));
@@ -133,7 +133,7 @@ private:
         return safe;
     }
 
-    // Until this node has received a shard, it takes writes but shows nothing of it.
+    // Until this node has received a shard, it accepts writes to it but serves no reads.
     [[gnu::always_inline]] bool lacks_data(const Message& request) const noexcept {
         return members_.lacks(request.shard) && request.hinted_for == no_node;
     }
@@ -157,8 +157,8 @@ private:
         return {};
     }
 
-    // The receiver makes the cell. If it is a fallback node, it uses a fallback incarnation, because it forgets hints
-    // that it has delivered.
+    // Creates the new cell on this node. A fallback node uses a fallback incarnation, because it forgets hints once it
+    // has delivered them.
     Result<void> update(const Message& request, Message& reply, ReplySink& sink) {
         if (lacks_data(request)) [[unlikely]]
             return still_receives();
@@ -215,13 +215,14 @@ private:
         return {};
     }
 
-    // These are served whatever the sender knows.
+    // These requests are served regardless of the sender's placement version and fence epoch.
     static bool changes_members(const Message& request) noexcept {
         return request.kind == MessageKind::read_members || request.kind == MessageKind::adopt_members;
     }
 
-    // See MemberTableOperation. A node promises each fence epoch, and adopts a table, only if it has promised no later
-    // one. So of two operations at most one can go on. A repeated message gets the same answer.
+    // The acceptor's side of MemberTableOperation. A node promises a fence epoch, or adopts a table, only if it has not
+    // promised a later epoch, so at most one of two concurrent operations can proceed. A duplicate message gets the
+    // same answer.
     Result<void> change_members(const Message& request, Message& reply, ReplySink& sink) {
         const auto again = std::pair(request.from, request.operation);
         if constexpr (!Members::has_table)
@@ -260,13 +261,14 @@ private:
     Coordinator& coordinator_;
     Members& members_;
     RepairHandler<P> repair_;
-    std::pair<NodeId, std::uint64_t> members_changed_by_{no_node, 0}; // sender and number of the last such message
+    // sender and operation of the last accepted request
+    std::pair<NodeId, std::uint64_t> members_changed_by_{no_node, 0};
     typename P::Threads::template Atomic<std::uint64_t> superseded_writes_{0};
     typename P::Threads::template Atomic<std::uint64_t> corruption_errors_{0};
     typename P::Threads::template Atomic<std::uint64_t> failed_writes_{0};
 };
 
-// The record of the members that a node with this coordinator keeps.
+// Selects the membership state that a node with this coordinator keeps.
 template <class P, class Coordinator>
 using MembersOf =
     std::conditional_t<Coordinator::has_member_table, NodeMembers<P, typename Coordinator::Placement>, FixedMembers>;

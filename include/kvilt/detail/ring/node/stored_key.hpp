@@ -1,4 +1,4 @@
-// The keys under which a node stores records in its engine: a prefix for the kind of record, then its name or key.
+// Layout of the keys in a node's engine: a prefix for the kind of record, followed by its name or user key.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -11,11 +11,11 @@
 
 namespace kvilt::cluster {
 
-// All kinds of records are in one engine, and so in one log that is synced as a whole. Part of the file format.
-//   own    0 | name                          what the node keeps about itself: see NodeMetadata
-//   data   1 | u32 shard | key               big-endian, so that the keys of a shard are adjacent and in order. If it
-//                                            was split, this is the number that it had before: see StoredShards
-//   hints  2 | u32 node | u32 shard | key    writes that are stored for another node
+// All kinds of records share one engine, and therefore one WAL that is synced as a whole. Part of the on-disk format.
+// - Node metadata: 0 | name. See NodeMetadata.
+// - Data: 1 | u32 shard | key. The shard is big-endian, so that a shard's keys are adjacent and sorted. A shard created
+//   by a split keeps the number that its keys had before: see StoredShards.
+// - Hints: 2 | u32 node | u32 shard | key. Writes held for another node.
 class StoredKey {
 public:
     static StoredKey own(Bytes name) { return StoredKey(prefix('\0'), name); }
@@ -25,7 +25,7 @@ public:
     static StoredKey hint(NodeId node, ShardId shard, Bytes key) {
         return StoredKey(prefix('\2', node.number, shard), key);
     }
-    // Prefixes: of all keys of a shard, of all hints for a node, and of all hints.
+    // Prefixes of a shard's keys, of the hints for one node, and of all hints.
     static StoredKey shard(ShardId shard) { return data(shard, {}); }
     static StoredKey hints(NodeId node) { return StoredKey(prefix('\2', node.number), {}); }
     static StoredKey all_hints() { return StoredKey(prefix('\2'), {}); }

@@ -1,4 +1,4 @@
-// Counts the writes that readers can see but that are not durable yet, so that a read can sync before it returns one.
+// Tracks writes that are visible but not yet durable, so that a read can sync before returning one.
 #pragma once
 
 #include <kvilt/core/threads.hpp>
@@ -9,15 +9,15 @@
 
 namespace kvilt::cluster {
 
-// Keys share slots. A writer increments the count of its slot before readers can see the write, and decrements it when
-// the write is durable; after a failed sync it does not. So a reader that sees the write and then checks the slot finds
+// Keys are hashed to slots. A writer increments its slot before the write becomes visible, and decrements it once the
+// write is durable, but not after a failed sync. A reader that sees the write and then checks the slot therefore finds
 // it counted. Thread-safe under threads::Many.
 template <ThreadsTag Threads>
 class UnsyncedWrites {
 public:
     static constexpr std::size_t every_slot = 256;
 
-    // `key` is any number that is derived from the key.
+    // `key` is any hash of the key.
     static std::size_t slot_of(std::size_t key) noexcept { return key % every_slot; }
 
     void begin(std::size_t slot) noexcept {
