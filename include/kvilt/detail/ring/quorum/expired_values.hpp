@@ -1,4 +1,4 @@
-// Which tombstones a read gives to the replicas before it leaves out a value that has expired.
+// Determines which tombstones a read writes back to the replicas before it omits an expired value.
 // docs/decisions/0033-expired-values-on-a-ring-become-its-tombstones.md
 #pragma once
 
@@ -13,9 +13,10 @@
 
 namespace kvilt::cluster {
 
-// How many replicas must have a tombstone before the read returns: as many as an erase needs. So no later read returns
-// the value, even if its coordinator has a slow clock. A read of fewer replicas than usual waits for one. A sloppy
-// quorum waits for none, because its reads may miss any write.
+// Returns how many replicas must have the tombstone before the read returns. This is normally as many as an erase
+// needs, so that no later read returns the value, even through a coordinator with a slow clock. A read below the
+// default read quorum waits for one replica. A sloppy quorum waits for none, because its reads may miss any write
+// anyway.
 template <ReplicationPolicy R>
 constexpr std::size_t tombstones_needed(const ReadPlan& plan) noexcept {
     if (plan.uses_fallback_nodes) return 0;

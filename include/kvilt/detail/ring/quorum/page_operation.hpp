@@ -1,4 +1,4 @@
-// Reads one page of a scan over a shard, from as many replicas as a read asks.
+// Reads one page of a shard scan from a read quorum.
 #pragma once
 
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
@@ -18,13 +18,13 @@ namespace kvilt::cluster {
 
 struct PageRequest {
     ShardId shard = 0;
-    std::string from{}; // the first key of the page; in reverse the key after the first one, and empty for the end
+    std::string from{}; // inclusive start; in reverse, the exclusive upper bound (empty: none)
     bool reverse = false;
     std::uint32_t bytes = 64 * 1024;
     ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
-// The keys of a page with their values, and where the next page begins, if there is one.
+// The entries of a page, and the start of the next page if there is one.
 struct KeyPage {
     std::vector<std::pair<std::string, std::string>> pairs{};
     std::optional<std::string> next{};
@@ -35,8 +35,8 @@ struct PageReply {
     bool more;
 };
 
-// Joins the replies, up to the last key that all of them have reached. If values may expire, the replicas get the
-// tombstones of those that have, before the operation is done.
+// Merges the replies up to the last key that all of them cover. If values can expire, the tombstones of expired values
+// are written back to the replicas before the operation completes.
 template <class Coordinator>
 class PageOperation final : public Operation {
 public:
@@ -78,7 +78,7 @@ public:
         finish();
     }
 
-    // Call it after success. value_of(const Cell&) returns a Result with the value, or with nothing for a tombstone.
+    // Call page() after success. value_of(const Cell&) returns a Result holding the value, or nullopt for a tombstone.
     using Page = KeyPage;
     template <class ValueOf>
     Result<Page> page(ValueOf value_of) const {
@@ -128,7 +128,7 @@ private:
                          .shard = request_.shard,
                          .page_bytes = request_.bytes,
                          .reverse = request_.reverse,
-                         .sync = syncs_, // makes what is returned durable
+                         .sync = syncs_, // the replica syncs before replying
                          .key = request_.from};
             replicas_.ask(target, target.replica);
             if (!coordinator_.send(page, target.replica, *this) && target.state == State::asked)
@@ -136,9 +136,9 @@ private:
         }
     }
 
-    // ---- tombstones that a replica may lack
+    // ---- write-back of expiry tombstones
 
-    // Sends them, and adds them to the replies. Returns false if there are none.
+    // Sends the tombstones that a replica may lack, and adds them to the replies. Returns false if there are none.
     bool tell_tombstones() {
         std::string tombstones = missing_tombstones<C>(replies_, request_.shard, coordinator_.wall_us());
         if (tombstones.empty()) return false;
@@ -168,11 +168,11 @@ private:
     Coordinator& coordinator_;
     PageRequest request_;
     Replicas replicas_;
-    PlacementVersion placement_version_; // of the placement that has named the replicas
+    PlacementVersion placement_version_; // of the placement that chose the replicas
     std::uint64_t fence_epoch_;
     std::size_t needed_ = 1;
     bool syncs_ = false;
-    bool tells_tombstones_ = false; // the second phase, which only values that expire need
+    bool tells_tombstones_ = false; // second phase, needed only for expired values
     std::vector<PageReply> replies_{};
 };
 

@@ -1,4 +1,4 @@
-// Reads one key from its replicas.
+// Quorum read of one key.
 #pragma once
 
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
@@ -13,15 +13,17 @@
 
 namespace kvilt::cluster {
 
-// How many nodes took part in a read.
+// Counts the nodes that took part in a read.
 struct ReadSummary {
     std::size_t replies = 0;
     std::size_t repaired = 0; // replicas to which the read sent a newer cell
 };
 
-// Phases: `read` asks as many replicas as must answer, and more if some do not. If the plan wants it, `write_back`
-// sends the join to enough replicas before the read returns; so does a read that finds that a value has expired. At the
-// end, replicas that answered with less get the join as well.
+// Runs in up to three steps:
+// 1. `read` asks as many replicas as the quorum needs, and more if some do not answer.
+// 2. `write_back` sends the joined cell to enough replicas before the read returns. It runs if the plan requires it, or
+//    if the read finds an expired value.
+// 3. Read repair then sends the joined cell to the replicas that returned stale data.
 template <class Coordinator>
 class ReadOperation final : public Operation {
 public:
@@ -82,7 +84,7 @@ public:
                  " required nodes responded");
     }
 
-    // Once the operation is done: the join of all replies, or nothing if the key is unknown.
+    // Returns the join of all replies, or nullopt if no replica has the key. Valid once the operation is done.
     const std::optional<Cell>& cell() const noexcept { return joined_.cell(); }
     const ReadSummary& summary() const noexcept { return summary_; }
 
@@ -184,7 +186,7 @@ private:
         if (plan_->repair && !all_agree) repair();
     }
 
-    // Removes expired values from the result, which then differs from what every replica has.
+    // Removes expired values from the result, which then differs from the cell of every replica.
     void replace_expired() {
         const std::optional<Cell>& cell = joined_.cell();
         if (!coordinator_.uses_ttls() || !cell || C::deadline(*cell) == no_deadline) return;
@@ -230,7 +232,7 @@ private:
         if (replicas_.counted(replicas_.count(State::answered)) >= plan_->write_back_needed) finish();
     }
 
-    // ---- read repair: replicas that answered with less get the result afterwards
+    // ---- read repair: stale replicas receive the result afterwards
 
     void repair() {
         IgnoredReplies ignored;
@@ -255,7 +257,7 @@ private:
     Bytes key_;
     ShardId shard_;
     Replicas replicas_;
-    PlacementVersion placement_version_; // of the placement that has named the replicas
+    PlacementVersion placement_version_; // of the placement that chose the replicas
     std::uint64_t fence_epoch_;
     Result<ReadPlan> plan_;
     Phase phase_ = Phase::read;

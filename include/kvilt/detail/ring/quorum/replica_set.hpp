@@ -1,4 +1,5 @@
-// The replicas of one key and the state of an operation at each: asked, replaced by a fallback node, answered.
+// Tracks an operation's progress at each replica of a key: whether it was asked, was replaced by a fallback node, or
+// has answered.
 #pragma once
 
 #include <kvilt/core/consistency_level.hpp>
@@ -19,9 +20,9 @@ public:
 
     struct Target {
         NodeId replica{};
-        NodeId asked = no_node; // the replica itself, or the fallback node in its place
+        NodeId asked = no_node; // the replica itself, or the fallback node standing in for it
         State state = State::idle;
-        bool alive = false;      // what the coordinator believed when the operation began
+        bool alive = false;      // the coordinator's view when the operation started
         bool is_suspect = false; // implies `alive`
     };
 
@@ -32,7 +33,7 @@ public:
     ReplicaSet(const Coordinator& coordinator, ShardId shard, ConsistencyLevel)
         : ReplicaSet(coordinator.placement().replicas(shard)) {}
 
-    // Prepares the next phase: no replica has been asked.
+    // Marks all replicas as not asked, for the next phase.
     void reset() noexcept {
         for (Target& target : targets_) {
             target.asked = no_node;
@@ -42,7 +43,7 @@ public:
 
     std::array<Target, N>& targets() noexcept { return targets_; }
 
-    // Asks `coordinator` which replicas are alive, and returns how many.
+    // Records the coordinator's view of each replica's liveness, and returns the number that are alive.
     template <class Coordinator>
     std::size_t count_alive(const Coordinator& coordinator) {
         std::size_t alive = 0;
@@ -54,12 +55,12 @@ public:
         return alive;
     }
 
-    // How many of `answers` count for the level of the request, and how many replicas to ask for `needed` that do. With
-    // several sites it depends on who answers: see SiteReplicaSet.
+    // counted() returns how many of `answers` count toward the quorum, and to_ask() how many replicas to ask for a
+    // quorum of `needed`. With several sites, both depend on which replicas answer: see SiteReplicaSet.
     static constexpr std::size_t counted(std::size_t answers) noexcept { return answers; }
     static constexpr std::size_t to_ask(std::size_t needed) noexcept { return needed; }
 
-    // For messages.
+    // For error messages.
     static std::string text() { return std::to_string(N) + " replicas of the key"; }
 
     void ask(Target& target, NodeId node) noexcept {
@@ -67,8 +68,8 @@ public:
         target.state = State::asked;
     }
 
-    // Returns the target that `from` answers for, or null if no reply of that node is expected: a reply that comes
-    // twice counts once.
+    // Returns the target that `from` answered for, or null if no reply from that node is expected. Duplicate replies
+    // therefore count once.
     Target* record_reply(NodeId from, bool well) noexcept {
         for (Target& target : targets_) {
             if (target.asked != from || target.state != State::asked) continue;
@@ -94,7 +95,7 @@ private:
     std::array<Target, N> targets_{};
 };
 
-// What the operations of a ring use. <kvilt/ring/multi_leader.hpp> adds that of rings with several sites.
+// Selects the replica set types of a ring. <kvilt/ring/multi_leader.hpp> specializes it for rings with several sites.
 template <ReplicationPolicy R>
 struct ReplicaSetsOf {
     using ForRead = ReplicaSet<R::replication_factor>;

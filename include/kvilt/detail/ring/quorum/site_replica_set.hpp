@@ -1,4 +1,4 @@
-// The replicas of one key in a ring with several sites, seen from the site of a coordinator.
+// The replicas of one key in a ring with several sites, from the viewpoint of the coordinator's site.
 // docs/decisions/0048-each-site-accepts-writes.md
 #pragma once
 
@@ -12,8 +12,8 @@
 
 namespace kvilt::cluster {
 
-// The replicas at the coordinator's site come first. Depending on the level, only they count, or as many at every site
-// must answer. A read asks only those that count, a write all.
+// Local replicas come first. Depending on the consistency level, the quorum is required either at the local site only
+// or at every site. A read asks only the sites that count; a write goes to all of them.
 template <ReplicationPolicy R, bool reads>
 class SiteReplicaSet : public ReplicaSet<R::replication_factor> {
 public:
@@ -35,11 +35,11 @@ public:
         Base::count_alive(coordinator);
         return least([](const Target& target) { return target.alive; });
     }
-    // The least number of answers at a site that counts. The parameter is that of all answers.
+    // Returns the minimum number of answers over the sites that count. Ignores the argument, which is the total.
     std::size_t counted(std::size_t) noexcept {
         return least([](const Target& target) { return target.state == State::answered; });
     }
-    // A request to other sites takes long, so it goes to all replicas at once.
+    // Cross-site requests are slow, so they go to all replicas at once.
     std::size_t to_ask(std::size_t needed) const noexcept { return counted_ == at_each_site ? needed : counted_; }
 
     std::string text() const {
@@ -61,7 +61,7 @@ private:
         return order;
     }
 
-    // The least number of replicas at a site that counts for which `has` is true.
+    // Returns the minimum, over the sites that count, of the number of replicas that satisfy `has`.
     template <class Has>
     std::size_t least(Has has) noexcept {
         std::size_t least = at_each_site;
@@ -70,7 +70,7 @@ private:
         return least;
     }
 
-    std::size_t counted_; // of the targets, the first ones
+    std::size_t counted_; // number of leading targets that count toward the quorum
 };
 
 template <ReplicationPolicy R>

@@ -1,4 +1,4 @@
-// Writes one key to its replicas.
+// Quorum write of one key.
 #pragma once
 
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
@@ -17,20 +17,23 @@ struct WriteRequest {
     Bytes key{};
     Kind kind = Kind::put;
     Bytes value{};
-    Bytes context{}; // of the fetch whose values this write replaces
+    Bytes context{}; // from the read whose values this write replaces
     ConsistencyLevel level = ConsistencyLevel::standard;
     bool sync = false;
     Deadline deadline = no_deadline;
 };
 
-// For those who need not know the written cell.
+// Observer for callers that do not need the written cell.
 struct IgnoredCell {
     void operator()(const std::optional<Cell>&) const noexcept {}
 };
 
-// Phases: `versions` reads the newest version, if the plan wants that; `update` lets one replica make the cell, if the
-// conflict policy must see the present one; `write` sends the cell to every replica. A failure in `versions` means that
-// nothing was written. Later, if too few replicas answer, the result is unknown.
+// Runs in up to three phases:
+// 1. `versions` reads the newest version, if the plan requires it.
+// 2. `update` has one replica create the cell, if the conflict policy needs the current one.
+// 3. `write` sends the cell to every replica.
+// A failure in `versions` means that nothing was written. After that, if too few replicas answer, the outcome is
+// unknown.
 template <class Coordinator>
 class WriteOperation final : public Operation {
 public:
@@ -95,9 +98,9 @@ public:
 
     void expire() override {
         if (done()) return;
-        // A refusal with Errc::unavailable is reported as Errc::unknown, because `unavailable` promises that nothing
-        // was written. But a request that arrived twice may have been carried out before its second copy was refused,
-        // and a hint may have been stored.
+        // A rejection with Errc::unavailable is reported as Errc::unknown, because `unavailable` guarantees that
+        // nothing was written. A duplicated request may have been applied before its second copy was rejected, and a
+        // hint may have been stored.
         if (phase_ == Phase::write && refusal_ && *refusal_ != Errc::unavailable && written_.replicas == 0 &&
             replicas_.count(State::asked) == 0 && !updater_must_sync_)
             return fail(*refusal_, "write", "every reachable replica rejected the write: " + why_refused_);
@@ -112,7 +115,7 @@ public:
     }
 
     const WriteSummary& written() const noexcept { return written_; }
-    // Once the operation is done: the written cell. It may point into the request.
+    // Returns the written cell, which may point into the request. Valid once the operation is done.
     const std::optional<Cell>& cell() const noexcept { return cell_; }
 
 private:
@@ -296,8 +299,8 @@ private:
         if (!coordinator_.send(write, node, *this) && target.state == State::asked) target.state = State::failed;
     }
 
-    // Sends the write to a healthy node in the place of a replica that is down. It counts only in a sloppy quorum,
-    // whose plan allows that; otherwise it is just a hint.
+    // Sends the write to a healthy node in place of a replica that is down. It counts toward the quorum only if the
+    // plan allows a sloppy quorum; otherwise it is just a hint.
     void write_to_fallback(Message& write, Target& target) {
         const NodeId node = first_fallback();
         if (plan_->uses_fallback_nodes)
@@ -306,7 +309,7 @@ private:
             send_hint(target, node == no_node ? first_other_replica(target) : node);
     }
 
-    // Whoever takes the place of a dead replica gets the write from the others.
+    // Sends no hint for a removed replica, whose successor gets the write from the other replicas.
     void send_hint(const Target& target, NodeId keeper) {
         if (keeper == no_node || !coordinator_.placement().is_member(target.replica)) return;
         Message hint = write_message();
@@ -374,7 +377,7 @@ private:
     WriteRequest request_;
     ShardId shard_;
     Replicas replicas_;
-    PlacementVersion placement_version_; // of the placement that has named the replicas
+    PlacementVersion placement_version_; // of the placement that chose the replicas
     std::uint64_t fence_epoch_;
     Result<WritePlan> plan_;
     Phase phase_ = Phase::versions;
@@ -383,10 +386,10 @@ private:
     bool updater_must_sync_ = false; // it has the cell, but counts only after it has acknowledged it as a write
     bool sent_ = false;
     bool asking_ = false;
-    std::optional<Errc> refusal_{}; // the first one
+    std::optional<Errc> refusal_{}; // the first rejection
     std::string why_refused_{};
-    std::string scratch_{}; // memory for the cell
-    CellBuffer answered_{}; // the cell that a replica made in `update`
+    std::string scratch_{}; // backing storage for the cell
+    CellBuffer answered_{}; // the cell that a replica created in `update`
     std::optional<Cell> cell_{};
     WriteSummary written_{};
 };
