@@ -1,4 +1,4 @@
-// Makes all other nodes refuse every request that was sent before now, by raising their fence epoch.
+// Raises the fence epoch of all other nodes, so that they reject every request sent before now.
 #pragma once
 
 #include <kvilt/detail/ring/repair/sequential_operation.hpp>
@@ -9,11 +9,12 @@
 
 namespace kvilt::cluster {
 
-// For a node that has lost its data, before it collects it from the other replicas. Its former acknowledgements may
-// still count for writes in progress; without a fence such a write could reach its quorum although one of its copies is
-// gone. Call Member::enter_fence_epoch(new_fence_epoch()) after success.
-// The operation fails if a node does not answer: run it again, since some nodes may have the new fence epoch already.
-// It does not ask the nodes in `lost`, which have lost their data, too. Run one at a time in a ring, and none during a
+// Run by a node that has lost its data, before it copies the data from the other replicas. Its earlier acknowledgements
+// may still count toward writes in flight; without a fence, such a write could reach its quorum even though one of its
+// copies is gone. After success, call Member::enter_fence_epoch(new_fence_epoch()).
+//
+// Fails if a node does not answer. Run it again in that case, since some nodes may already have the new fence epoch.
+// Skips the nodes in `lost`, which have also lost their data. Run only one fence at a time per ring, and none during a
 // purge.
 template <class Coordinator>
 class FenceOperation final : public SequentialOperation<Coordinator> {
@@ -37,7 +38,7 @@ private:
         return {};
     }
 
-    // This node's clock may be new, and behind tombstones that some replicas have purged already.
+    // This node's clock may be new, and behind tombstones that some replicas have already purged.
     Result<void> handle_reply(const Message& reply) override {
         this->coordinator().adopt_times(reply.context);
         ++node_;

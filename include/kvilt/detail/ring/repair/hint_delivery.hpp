@@ -1,4 +1,4 @@
-// Hinted handoff: delivers the hints that this node has stored for another one.
+// Hinted handoff: delivers the hints that this node holds for another node.
 #pragma once
 
 #include <kvilt/detail/ring/node/hints.hpp>
@@ -10,8 +10,8 @@
 
 namespace kvilt::cluster {
 
-// Sends many hints in one message, with their original stamps, so that the receiver syncs once for all of them. A hint
-// is removed here when the receiver has made it durable.
+// Sends hints in batches, with their original stamps, so that the receiver syncs once per batch. A hint is removed only
+// after the receiver has made it durable.
 template <class P, class Coordinator>
 class HintDelivery final : public SequentialOperation<Coordinator> {
 public:
@@ -23,10 +23,10 @@ public:
 private:
     static constexpr std::size_t bytes_at_once = 256 * 1024;
 
-    // Continues after the last batch, so that it does not visit removed hints again. Hints that changed in the meantime
-    // are still there, so it starts over until it finds none.
+    // Continues after the previous batch, to avoid scanning removed hints. Hints that changed in the meantime remain,
+    // so it starts over until it finds none.
     Result<void> send_next() override {
-        if (!this->knows_shards()) // the hints are for other shards or nodes now
+        if (!this->knows_shards()) // the hints may have been readdressed
             return failure(Errc::unavailable, "deliver hints", "the ring's membership has changed: try again");
         KVILT_TRY_ASSIGN(batch, hints_.next(to_, batch_.empty() ? nullptr : &batch_.back(), bytes_at_once));
         const bool from_the_first = batch_.empty();

@@ -1,4 +1,4 @@
-// Changes the members of a ring, and moves shards to them, a few at a time.
+// Changes a ring's membership and moves shards accordingly, a few at a time.
 // docs/decisions/0042-a-shard-moves-by-a-fence.md
 #pragma once
 
@@ -12,20 +12,21 @@
 
 namespace kvilt::cluster {
 
-// How to change a ring: run this operation with the change until it is applied(), and then without one until it is
-// settled(). After each run, each node for which Member::receives() is true runs Member::receive_shards(), followed by
-// Member::finish_receiving() if that has succeeded; and any node may call Member::erase_given_up(). Any node may run
-// any of these operations at any time, also after crashes and failures: they begin with what the nodes have recorded.
-// Two at a time do no harm, but may make each other fail.
+// To change a ring, run this operation with the change until applied(), and then without a change until settled().
+// After each run, every node for which Member::receives() is true runs Member::receive_shards() and, if that succeeds,
+// Member::finish_receiving(); any node may call Member::erase_given_up(). All of these steps start from the state that
+// the nodes have recorded, so any node may run them at any time, including after crashes and failures. Concurrent runs
+// are safe, but may make each other fail.
 //
-// 1. Every member promises, durably, to ignore older tables, and tells the latest table that it has.
-// 2. If all nodes have received the moving shards, the next table lists other moves. Every member records it and then
-// refuses messages of the former one. The sources of the moves learn it first and their receivers last: so while a
-// receiver takes writes, no majority of the former replicas answers any more.
-// If a node does not answer, the operation fails, and must be run again when that node is back. Only a node that is
-// removed or replaced is not asked, and those in `lost`, which have lost their disks, too.
+// 1. Promise: every member durably promises to ignore older tables, and returns its latest table.
+// 2. Adopt: if all moving shards have been received, the next table lists new moves. Every member records it and then
+//    rejects messages that use the previous table. Sources learn it first and receivers last, so once a receiver
+//    accepts writes, no majority of the previous replicas can still answer.
 //
-// In a ring with leaders a receiver counts for nothing until the next table, which ends its move:
+// If a node does not answer, the operation fails and must be rerun when the node is back. The only nodes not asked are
+// one that is being removed or replaced, and those in `lost`, which have also lost their disks.
+//
+// In a ring with leaders, a receiver does not count as a replica until the next table commits its move:
 // docs/decisions/0045-groups-only-split.md
 template <class Coordinator>
 class MemberTableOperation final : public SequentialOperation<Coordinator> {
@@ -37,10 +38,10 @@ public:
           moves_max_(moves_max), lost_(std::move(lost)), table_(coordinator.placement().members()),
           table_known_by_all_(true), number_(std::max(coordinator.fence_epoch(), table_.version) + 1) {}
 
-    // After success.
-    const MemberTable& table() const noexcept { return table_; } // the latest one
-    bool applied() const noexcept { return applied_; }           // the change is part of it
-    bool settled() const noexcept { return settled_; }           // no shard moves, and none has to
+    // Valid after success.
+    const MemberTable& table() const noexcept { return table_; } // the latest table
+    bool applied() const noexcept { return applied_; }           // the table includes the change
+    bool settled() const noexcept { return settled_; }           // no moves are in progress or needed
 
 private:
     Result<void> send_next() override {
@@ -69,10 +70,10 @@ private:
         return {};
     }
 
-    // The receiver of shards may have a new clock, which must not be behind tombstones that were purged.
+    // A node that receives shards may have a new clock, which must not be behind purged tombstones.
     Result<void> handle_reply(const Message& reply) override {
         this->coordinator().adopt_times(reply.context);
-        this->coordinator().learn_fence_epoch(tells_ ? table_.version : number_); // this node refuses earlier ones now
+        this->coordinator().learn_fence_epoch(tells_ ? table_.version : number_); // that node now rejects older epochs
         if (tells_) {
             std::erase(untold_, asking_);
             return {};
@@ -98,7 +99,8 @@ private:
     bool must_know(const MemberTable& table, NodeId node) const noexcept {
         return table.is_member(node) && !(is_urgent() && change_.node == node) && !contains(lost_, node);
     }
-    // Whether the node of the change is down. It cannot finish what it receives, so the change does not wait for that.
+    // Returns whether the change concerns a node that is down. That node cannot finish receiving shards, so the change
+    // does not wait for it.
     bool is_urgent() const noexcept {
         return change_.kind == MemberChange::Kind::remove || change_.kind == MemberChange::Kind::replace;
     }
@@ -114,7 +116,8 @@ private:
         if (received) end_moves(next);
         keep_hints(next);
         if (Coordinator::has_leader && is_urgent()) undo_moves(next, change_.node);
-        // With other replicas at once, nodes without a table could not tell what to give up.
+        // If the first table already changed the replication factor, nodes without a table could not tell which shards
+        // to drop.
         const bool needs_first_table = next.version == 0 && change_.kind == MemberChange::Kind::copies;
         if ((received || is_urgent()) && !needs_first_table) {
             if constexpr (SplittingMap<typename Coordinator::Placement::Map>)
@@ -153,7 +156,7 @@ private:
                 MemberTable groups = placement.by_group(next);
                 MemberChange of_groups = change_;
                 for (ShardMove& move : of_groups.moves) {
-                    if (move.shard >= next.shards()) return apply(change_, next); // which refuses it
+                    if (move.shard >= next.shards()) return apply(change_, next); // which rejects it
                     move.shard = placement.unit_of(move.shard);
                 }
                 KVILT_TRY(apply(of_groups, groups));
@@ -173,7 +176,7 @@ private:
         }
     }
 
-    // A node that leaves takes part until it has delivered its hints, and no node gives it new ones.
+    // A leaving node remains a member until it has delivered its hints and no node sends it new ones.
     void keep_hints(MemberTable& next) const {
         for (std::uint32_t node = 0; node < table_.members.size(); ++node) {
             const bool goes =
@@ -183,8 +186,8 @@ private:
         }
     }
 
-    // Returns a node whose sources all know the table. Nodes that take part no more come last: they may be unreachable
-    // soon.
+    // Returns a node whose move sources all know the table. Nodes that are no longer members come last, because they
+    // may become unreachable soon.
     NodeId next_to_tell() const noexcept {
         for (const bool member : {true, false})
             for (const NodeId node : untold_) {
@@ -200,9 +203,9 @@ private:
     MemberChange change_;
     std::size_t moves_max_;
     std::vector<NodeId> lost_;
-    MemberTable table_;       // the latest known one, and then the next one
-    bool table_known_by_all_; // by all nodes that have answered
-    std::uint64_t number_;    // the fence epoch of the promises; the table has the one after it
+    MemberTable table_;       // the latest known table, later the next one
+    bool table_known_by_all_; // among the nodes that have answered
+    std::uint64_t number_;    // fence epoch of the promises; the new table's version is one higher
     bool tells_ = false;
     bool applied_ = false;
     bool settled_ = false;
@@ -211,8 +214,8 @@ private:
     std::vector<std::uint64_t> received_{}; // NodeMembers::received_version() of each node
     std::vector<NodeId> with_hints_{};
     std::vector<NodeId> untold_{};
-    std::string text_{};  // of table_
-    std::string times_{}; // must stay valid until a message is sent
+    std::string text_{};  // table_, encoded
+    std::string times_{}; // must stay valid until the message is sent
 };
 
 } // namespace kvilt::cluster

@@ -1,4 +1,4 @@
-// Removes tombstones that all replicas have. Nothing else removes tombstones from a ring.
+// Garbage-collects tombstones that all replicas have. This is the only way that a ring removes tombstones.
 #pragma once
 
 #include <kvilt/detail/ring/protocol/payload.hpp>
@@ -12,18 +12,19 @@
 
 namespace kvilt::cluster {
 
-// 1. The first replica of each shard lists its tombstones. Every replica confirms those that it has, too, and makes
-// them durable. From then on no replica sends a value that such a tombstone hides.
-// 2. Every node of the ring enters a new fence epoch. So it refuses all older requests, and makes only stamps that are
-// later than the tombstones. The purge fails if a node stores hints.
-// 3. The replicas remove the confirmed tombstones that have not changed since.
-// If a node does not answer, the purge fails and the tombstones stay. Cells with long stamps are pruned in the same
-// way. docs/decisions/0010-tombstones-and-fences.md
+// 1. The first replica of each shard lists its tombstones. Every replica confirms the ones that it also has, and makes
+//    them durable. From then on, no replica sends a value that one of these tombstones hides.
+// 2. Every node enters a new fence epoch, so it rejects all older requests and issues only stamps later than the
+//    tombstones. The purge fails if any node holds hints.
+// 3. The replicas drop the confirmed tombstones that have not changed since.
+//
+// If a node does not answer, the purge fails and the tombstones remain. Long stamps are pruned in the same way.
+// docs/decisions/0010-tombstones-and-fences.md
 template <class Coordinator>
 class PurgeOperation final : public SequentialOperation<Coordinator> {
 public:
-    // For the shards from `begin` to before `end`. Run one at a time in a ring. Calls hold_requests(true) before step
-    // 2, and hold_requests(false) after it if it has succeeded. Every node must have entered the fence epoch `entered`.
+    // Purges the shards in [begin, end). Run only one purge at a time per ring. Calls hold_requests(true) before step
+    // 2, and hold_requests(false) after it succeeds. Every node must have entered the fence epoch `entered`.
     explicit PurgeOperation(Coordinator& coordinator, ShardId begin = 0, ShardId end = ~ShardId{0},
                             std::function<void(bool)> hold_requests = {}, std::uint64_t entered = 0)
         : SequentialOperation<Coordinator>(coordinator, "purge tombstones"), hold_requests_(std::move(hold_requests)),
@@ -32,7 +33,7 @@ public:
 
     std::uint64_t purged_keys() const noexcept {
         return purged_keys_;
-    } // whose tombstones were removed, or whose stamps were pruned
+    } // keys whose tombstone was removed or whose stamp was pruned
 
 private:
     enum class Phase : std::uint8_t { list, confirm, fence, forget };
@@ -90,7 +91,7 @@ private:
                                "node " + std::to_string(node_) + " has hints that must be delivered first");
             ++node_;
             this->coordinator().adopt(time_);
-            this->coordinator().learn_fence_epoch(this->fence_epoch() + 1); // that node refuses earlier ones now
+            this->coordinator().learn_fence_epoch(this->fence_epoch() + 1); // that node now rejects older epochs
             break;
         case Phase::forget:
             if (++home_ < this->coordinator().replication_factor()) break;
@@ -131,8 +132,8 @@ private:
     std::size_t home_ = 0;
     std::uint32_t node_ = 0;
     std::string key_digests_{};
-    std::uint64_t time_ = 0; // of the latest tombstone
-    std::string times_{};    // the same, encoded for fences
+    std::uint64_t time_ = 0; // timestamp of the newest tombstone
+    std::string times_{};    // time_, encoded for fence messages
     std::vector<std::pair<ShardId, std::string>> confirmed_{};
     std::uint64_t purged_keys_ = 0;
 };

@@ -1,4 +1,4 @@
-// Anti-entropy: two nodes compare the shards of which both are replicas, and exchange the cells that differ.
+// Anti-entropy: two nodes compare the shards that both replicate, and exchange the cells that differ.
 #pragma once
 
 #include <kvilt/detail/ring/node/replica_comparer.hpp>
@@ -13,23 +13,23 @@
 
 namespace kvilt::cluster {
 
-// A part of a repair: which shards to compare with which node.
+// One part of a repair: the shards to compare with one peer.
 struct RepairLeg {
     NodeId peer{};
     std::vector<ShardId> shards{}; // ascending
-    bool only_receives = false;    // the other node gives up these shards, so it needs nothing
+    bool only_receives = false;    // the peer is giving up these shards, so nothing is sent to it
 };
 
-// A key whose cell a repair has yet to send or to request.
+// A key whose cell a repair still has to send or request.
 struct RepairKey {
     ShardId shard = 0;
     std::string key{};
 };
 
-// Descends both nodes' digest trees where digests differ, compares the keys of the leaves that it reaches, and
-// exchanges the cells that differ. The traffic is proportional to the differences. Afterwards both nodes have the join
-// of what they had at the start. It may run during writes and other repairs. With `compares_only` it only counts the
-// keys that differ.
+// Descends both nodes' Merkle trees where the digests differ, compares the keys in the leaves that it reaches, and
+// exchanges the cells that differ, so traffic is proportional to the divergence. Afterwards both nodes have the join of
+// what they had at the start. May run concurrently with writes and other repairs. With `compares_only`, it only counts
+// the differing keys.
 template <class P, class Coordinator>
 class RepairOperation : public SequentialOperation<Coordinator> {
 public:
@@ -38,17 +38,17 @@ public:
         : SequentialOperation<Coordinator>(coordinator, "repair"), replica_store_(replica_store), comparer_(comparer),
           compares_only_(compares_only), leg_{peer, coordinator.placement().common(coordinator.self(), peer)} {}
 
-    // Compares only the named shards, with one node after the other. `moves_version` is that of the moves for which
-    // this node receives shards: see NodeMembers.
+    // Compares only the listed shards, with one peer at a time. `moves_version` identifies the moves through which this
+    // node is receiving shards: see NodeMembers.
     RepairOperation(Coordinator& coordinator, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
                     std::vector<RepairLeg> legs, std::uint64_t moves_version)
         : SequentialOperation<Coordinator>(coordinator, "receive shards"), replica_store_(replica_store),
           comparer_(comparer), compares_only_(false), legs_(std::move(legs)), moves_version_(moves_version) {}
     std::uint64_t moves_version() const noexcept { return moves_version_; }
 
-    std::uint64_t received() const noexcept { return received_; } // cells that were new here
-    std::uint64_t sent() const noexcept { return sent_; } // cells that the other node lacked, or had in another version
-    std::uint64_t differing() const noexcept { return differing_; } // keys
+    std::uint64_t received() const noexcept { return received_; } // cells that changed this replica
+    std::uint64_t sent() const noexcept { return sent_; } // cells that the peer lacked or had in another version
+    std::uint64_t differing() const noexcept { return differing_; } // keys that differed
 
 private:
     static constexpr std::size_t leaves_at_once = 64;
@@ -200,7 +200,7 @@ private:
     }
 
     Result<void> take_cells(const Message& reply) {
-        if (!this->knows_shards()) // this node may have given these shards up, or have split them
+        if (!this->knows_shards()) // this node may have given up or split these shards
             return failure(Errc::unavailable, "repair", "the ring's membership has changed: try again");
         return replica_store_.write_and_sync(false, [&]() -> Result<void> {
             Result<bool> written = true;
@@ -222,15 +222,15 @@ private:
     ReplicaStore<P>& replica_store_;
     ReplicaComparer<P>& comparer_;
     bool compares_only_;
-    RepairLeg leg_{};               // the present one
-    std::vector<RepairLeg> legs_{}; // the others
-    std::string named_shards_{};    // of the present leg, encoded; empty: all that both nodes have
+    RepairLeg leg_{};               // the current leg
+    std::vector<RepairLeg> legs_{}; // the remaining legs
+    std::string named_shards_{};    // the current leg's shards, encoded; empty: all shared shards
     std::uint64_t moves_version_ = 0;
     Phase phase_ = Phase::compare;
     std::uint8_t level_ = 0;
     std::vector<std::uint32_t> nodes_{};   // tree nodes of `level_` to compare
-    std::vector<std::uint64_t> digests_{}; // of this node, for each of them
-    std::vector<std::uint32_t> leaves_{};  // whose digests differ
+    std::vector<std::uint64_t> digests_{}; // this node's digests of nodes_
+    std::vector<std::uint32_t> leaves_{};  // leaves whose digests differ
     std::vector<std::uint32_t> asked_leaves_{};
     std::size_t listed_ = 0;
     std::vector<RepairKey> to_request_{};

@@ -1,4 +1,4 @@
-// An operation that sends one request at a time and waits for its reply, as repairs do.
+// Base class for operations, such as repairs, that send one request at a time and wait for its reply.
 #pragma once
 
 #include <kvilt/detail/ring/protocol/coordinator.hpp>
@@ -10,8 +10,8 @@
 
 namespace kvilt::cluster {
 
-// A derived class sends the next request in send_next() and handles its reply in handle_reply(). Over a network that
-// delivers within send(), the steps run in a loop and do not nest.
+// A derived class sends the next request in send_next() and handles its reply in handle_reply(). On a network that
+// delivers synchronously within send(), the steps run in a loop rather than recursively.
 template <class Coordinator>
 class SequentialOperation : public Operation {
 public:
@@ -37,8 +37,8 @@ public:
         fail(Errc::unavailable, name_, "node " + std::to_string(asked_.number) + " is not responding");
     }
 
-    // Over a network that delivers within send(): goes on for about `bytes`, which count as below. Returns whether the
-    // operation is done; if not, call it again.
+    // Runs until about `bytes` more bytes have been exchanged, as counted by bytes(). Returns whether the operation is
+    // done; if not, call it again. Requires a network that delivers synchronously within send().
     bool run_part(std::uint64_t bytes) {
         pause_at_ = bytes_ + std::max<std::uint64_t>(bytes, 1);
         advance();
@@ -46,11 +46,11 @@ public:
         return this->done();
     }
 
-    std::uint64_t bytes() const noexcept { return bytes_; }       // of all messages, both ways
+    std::uint64_t bytes() const noexcept { return bytes_; }       // message bytes, sent and received
     std::uint64_t requests() const noexcept { return requests_; } // requests sent
 
 protected:
-    // Calls ask() or finish(), or neither to be called again.
+    // Calls ask() or finish(). If it calls neither, it is called again.
     virtual Result<void> send_next() = 0;
     virtual Result<void> handle_reply(const Message& reply) = 0;
 
@@ -67,7 +67,7 @@ protected:
     }
 
     Coordinator& coordinator() noexcept { return coordinator_; }
-    // Whether this node still has the placement with which the operation has begun.
+    // Returns whether this node's placement is unchanged since the operation started.
     bool knows_shards() const noexcept { return placement_version_ == coordinator_.placement().placement_version(); }
     std::uint64_t fence_epoch() const noexcept { return fence_epoch_; }
     void set_fence_epoch(std::uint64_t fence_epoch) noexcept { fence_epoch_ = fence_epoch; } // for all later requests
@@ -82,14 +82,14 @@ private:
 
     Coordinator& coordinator_;
     const char* name_;
-    PlacementVersion placement_version_; // with which the operation has begun
+    PlacementVersion placement_version_; // when the operation started
     std::uint64_t fence_epoch_;
     NodeId asked_ = no_node;
     unsigned step_ = 0;
     bool waits_ = false;
     bool advancing_ = false;
     std::uint64_t bytes_ = 0;
-    std::uint64_t pause_at_ = ~std::uint64_t{0}; // of bytes_
+    std::uint64_t pause_at_ = ~std::uint64_t{0}; // threshold for bytes_
     std::uint64_t requests_ = 0;
 };
 
