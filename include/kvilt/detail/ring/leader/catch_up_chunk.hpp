@@ -1,5 +1,5 @@
-// The data by which a follower catches up. The operation that coordinates it asks the leader for missing writes and
-// sends them to the follower.
+// Messages of follower catch-up. The coordinating operation fetches the missing writes from the leader and forwards
+// them to the follower.
 // docs/decisions/0011-leader-and-followers.md
 #pragma once
 
@@ -10,8 +10,8 @@
 
 namespace kvilt::cluster {
 
-// How far a scan over the shards of a group has come. The shards are numbered from 0; the scan has ended behind the
-// last one.
+// Progress of a scan over a group's shards. `shard` is an index into the group; one past the last shard means that the
+// scan is finished.
 struct Cursor {
     std::uint32_t shard = 0;
     std::string key{};
@@ -23,27 +23,27 @@ struct Cursor {
 
 // A leader's reply to MessageKind::read_catch_up.
 struct MissingWrites {
-    bool whole = false;    // `cells` has all writes from the follower's position to `to`; else ask for pages
-    bool replaces = false; // the pages must also remove what the follower has and the leader does not have
+    bool whole = false;    // `cells` has all writes from the follower's position to `to`; otherwise request pages
+    bool replaces = false; // the pages must also delete keys that the follower has and the leader lacks
     Position to{};         // the leader's position before the first page
-    Bytes history{};       // the leader's history up to `to`
-    Cursor next{};         // of a page: where the next one begins
+    Bytes history{};       // the leader's term history up to `to`
+    Cursor next{};         // for a page: where the next page starts
     Bytes cells{};
 
-    // u8 flags | position | sized history | cursor | cells
+    // u8 flags | position | length-prefixed history | cursor | cells
     KVILT_DECL std::string text() const;
     KVILT_DECL static std::optional<MissingWrites> read(Bytes text);
 };
 
-// What a follower gets. A session is one run of catching up by pages, and its number is unique. A follower takes the
-// pages of a session only in their order.
+// One catch-up step sent to a follower. A session is one paged catch-up, identified by a unique number. A follower
+// accepts the pages of a session only in order.
 struct CatchUpChunk {
     enum class Step : std::uint8_t {
         whole, // all writes from `from` to `to`, after which the follower is up to date
-        begin, // begins a session for a follower at `from`. The follower is incomplete until the session ends. `to` and
+        begin, // starts a session for a follower at `from`. The follower is incomplete until the session ends. `to` and
                // `history` are the leader's
         page,  // the cells from `first` to `next`
-        end,   // the writes that the leader took during the session; ends it
+        end,   // the writes that the leader accepted during the session; ends the session
     };
     Step step = Step::whole;
     bool replaces = false;
@@ -56,7 +56,7 @@ struct CatchUpChunk {
     Cursor next{};
     Bytes history{};
 
-    // u8 step | u8 flags | u64 session | u64 after | position | position | cursor | cursor | sized history
+    // u8 step | u8 flags | u64 session | u64 after | position | position | cursor | cursor | length-prefixed history
     KVILT_DECL std::string text() const;
     KVILT_DECL static std::optional<CatchUpChunk> read(Bytes text);
 };

@@ -1,4 +1,4 @@
-// An operation that brings followers up to date with their leader.
+// Catches followers up with their leader.
 // docs/decisions/0011-leader-and-followers.md
 #pragma once
 
@@ -24,14 +24,14 @@ struct FollowerProgress {
     std::size_t tries = 0;
     CatchUpChunk::Step step = CatchUpChunk::Step::whole;
     std::uint64_t session = 0;
-    Position base{}; // the pages contain all newer cells
+    Position base{}; // the pages contain all cells newer than this
     Position to{};   // the leader's position before the first page
     bool replaces = false;
     Cursor cursor{};
 };
 
-// Asks the leader what a follower lacks, and sends that to the follower: either the last writes at once, or pages of
-// all newer cells and then the last writes. Calls on_caught_up() for each follower that has reached the target.
+// Asks the leader what a follower is missing and forwards it: either the recent writes in one message, or pages of all
+// newer cells followed by the recent writes. Calls on_caught_up() for each follower that reaches the target.
 template <class Coordinator>
 class FollowerCatchUp : public LeaderOperation<Coordinator> {
 public:
@@ -44,16 +44,16 @@ public:
 
 protected:
     virtual void on_caught_up(NodeId follower) = 0;
-    // The follower cannot be reached, or cannot write to its log.
+    // Called if the follower is unreachable or cannot write to its WAL.
     virtual void on_catch_up_failed(NodeId follower) = 0;
-    // A later term has begun, so the leader leads no more.
+    // Called if a later term has started, so that the leader no longer leads.
     virtual void on_deposed() = 0;
-    // The reply to a request that the derived class has sent.
+    // Callbacks for requests that the derived class has sent.
     virtual void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) = 0;
     virtual void on_refusal(const SentRequest& sent, Errc code, Bytes why) = 0;
     virtual void on_no_reply(const SentRequest& sent) = 0;
 
-    // Makes all replicas except `leader` its followers, which must reach the position `wanted`.
+    // Treats all replicas except `leader` as followers that must reach the position `wanted`.
     void set_target(const Leader& leader, Position wanted) {
         this->end_turn();
         leader_ = leader;
@@ -64,14 +64,15 @@ protected:
             if (replica != leader.node) followers_.push_back({.node = replica, .status = {}, .cursor = {}});
     }
     const Leader& leader() const noexcept { return leader_; }
-    // Call it when the operation looks for another leader: what followers still reach by the former one counts no more.
+    // Call when the operation looks for another leader. Progress that followers still make under the previous leader no
+    // longer counts.
     void drop_target() noexcept {
         this->end_turn();
         ++generation_;
         for (FollowerProgress& follower : followers_) follower.is_postponed = false;
     }
 
-    // Handles the status of a follower: it has reached the target, or starts to catch up. Sends pages only if
+    // Handles a follower's status: it has either reached the target or starts to catch up. Sends pages only if
     // `by_pages` is set.
     void catch_up(NodeId node, const GroupStatus& status, bool by_pages) {
         for (std::size_t at = 0; at < followers_.size(); ++at) {
@@ -127,7 +128,7 @@ private:
         if (is_current(sent)) fail_follower(follower_index(sent));
     }
 
-    // The number tells replies about followers of the present leader from those about followers of a former one.
+    // The round number distinguishes replies that concern the current leader from those that concern a previous one.
     std::uint64_t round_of(std::size_t at) const noexcept { return generation_ * R::replication_factor + at; }
     bool is_current(const SentRequest& sent) const noexcept {
         return sent.round / R::replication_factor == generation_;
@@ -196,11 +197,11 @@ private:
         begin_session(at, *missing_writes, at_end);
     }
 
-    // `continues` says that the leader has written more during the last session than it remembers, so that another
-    // session must scan those writes.
+    // `continues` is set if the leader accepted more writes during the last session than RecentWrites holds, so that
+    // another session must scan for them.
     void begin_session(std::size_t at, const MissingWrites& missing_writes, bool continues) {
-        // A follower accepts pages from one operation at a time, so threads would interrupt one another. Each waits for
-        // its turn instead, and may then learn that the follower already has everything.
+        // A follower accepts pages from one operation at a time, so concurrent threads would interrupt each other. Each
+        // thread waits for its turn instead, and may then find that the follower has already caught up.
         this->take_turn(this->coordinator().catch_up_mutex());
         FollowerProgress& follower = followers_[at];
         const std::uint64_t before = std::exchange(follower.session, next_session());
@@ -238,7 +239,7 @@ private:
         ask_missing(at, {.position = follower.to});
     }
 
-    // Returns a number that no other session of any coordinator has, even after restarts.
+    // Returns a session number that is unique across all coordinators and restarts.
     std::uint64_t next_session() {
         const WriteStamp stamp = this->coordinator().stamp();
         const std::uint64_t life = mix(stamp.node.number, stamp.incarnation);
@@ -247,7 +248,7 @@ private:
 
     Leader leader_{};
     Position target_{};
-    std::uint64_t generation_ = 0; // counts the targets
+    std::uint64_t generation_ = 0; // incremented whenever the target changes
     std::vector<FollowerProgress> followers_{};
     std::uint64_t sessions_ = 0;
     std::uint64_t cells_sent_ = 0;

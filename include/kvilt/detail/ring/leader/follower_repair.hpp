@@ -1,4 +1,4 @@
-// Brings all followers up to date with their leaders, group by group: this is how a ring with leaders is repaired.
+// Repairs a ring with leaders by catching up all followers, group by group.
 #pragma once
 
 #include <kvilt/detail/ring/leader/follower_catch_up.hpp>
@@ -22,38 +22,37 @@ struct TombstoneSweep {
     bool of_leader() const noexcept { return step % 2 != 0; }
 };
 
-// For all groups, or for those of which one node is a replica. It skips replicas that cannot be reached. It also skips
-// groups without a leader, and reports that at the end. Afterwards a follower has no write of a former leader that the
-// present one lacks.
+// Covers all groups, or only those that one node replicates. Skips unreachable replicas. Also skips groups without a
+// leader, and reports that at the end. Afterwards, no repaired follower has a write from a previous leader that the
+// current leader lacks.
 template <class Coordinator>
 class FollowerRepair : public FollowerCatchUp<Coordinator> {
 public:
     using Base = FollowerCatchUp<Coordinator>;
     using typename Base::R;
 
-    // With `local_handler` the operation only fills this node, which other nodes cannot reach yet: requests to this
-    // node go to the handler. Where the node votes without being a replica, it also recovers the terms in which it may
-    // have voted. All other nodes must have been fenced, except those in `lost`, whose disks are gone.
-    // With `moves_version` it only fills the groups that are moving to this node: see NodeMembers.
+    // With `local_handler`, the operation fills only this node, which other nodes cannot reach yet; requests to this
+    // node go to the handler. In groups where the node votes without being a replica, it also recovers the terms in
+    // which it may have voted. All other nodes must have been fenced, except those in `lost`, whose disks are gone.
+    //
+    // With `moves_version`, it fills only the groups that are moving to this node: see NodeMembers.
     using LocalHandler = std::function<void(const Message&, ReplySink&)>;
     explicit FollowerRepair(Coordinator& coordinator, NodeId node = no_node, LocalHandler local_handler = {},
                             std::vector<NodeId> lost = {}, std::uint64_t moves_version = 0)
         : Base(coordinator), node_(node), local_handler_(std::move(local_handler)), lost_(std::move(lost)),
           moves_version_(moves_version) {}
 
-    // Saves the scan for tombstones that an unfinished purge has left behind. Call it before start().
+    // Skips the scan for tombstones left behind by an unfinished purge. Call before start().
     void skip_sweeps() noexcept { skips_sweeps_ = true; }
 
     std::uint64_t moves_version() const noexcept { return moves_version_; }
-    std::uint64_t received() const noexcept { return this->cells_sent(); } // as RepairOperation
+    std::uint64_t received() const noexcept { return this->cells_sent(); } // as in RepairOperation
 
     void expire() override {
         if (!this->done()) this->fail(Errc::unavailable, "catch up", "a node is not responding");
     }
 
-    std::uint64_t repaired_followers() const noexcept {
-        return repaired_followers_;
-    } // how many followers have caught up
+    std::uint64_t repaired_followers() const noexcept { return repaired_followers_; } // followers that have caught up
 
 private:
     void begin() override {
@@ -78,14 +77,14 @@ private:
         const auto& placement = this->coordinator().placement();
         return is_replica(group) && (moves_version_ == 0 || placement.may_lack(placement.first_shard(group), node_));
     }
-    // A node that receives data must have what a majority of the others has. A leader that this coordinator remembers
-    // may have been replaced.
+    // A node that is being filled must get everything that a majority of the others has. The cached leader may have
+    // been deposed, so in that case the voters are polled.
     void look_for_leader() {
         ++round_;
         this->drop_target();
         local_handler_ ? this->poll_voters() : this->find_leader();
     }
-    // Whether this replica may have data that the node needs.
+    // Returns whether this replica may have data that the node needs.
     bool may_have_data(NodeId replica) const {
         return (!local_handler_ || replica != node_) && !this->among(lost_, replica);
     }
@@ -95,11 +94,11 @@ private:
     }
     bool must_recover_vote(GroupId group) const { return local_handler_ && R::all_nodes_vote && !is_replica(group); }
 
-    // ---- the vote that a node may have given before it lost its disk
+    // ---- recovery of a vote that the node may have cast before it lost its disk
     //
-    // A leader that was elected with that vote led before the fence, or never. So some replica knows its term or a
-    // later one, and in that term this node must not vote for another node. If no replica is left, the group begins a
-    // new order of writes.
+    // A leader elected with that vote either led before the fence or never will. Some replica therefore knows its term
+    // or a later one, and this node must not vote for anyone else in that term. If no replica is left, the group starts
+    // a new write history.
 
     void recover_vote() {
         ++round_;
@@ -152,10 +151,10 @@ private:
         if (sent.purpose >= Purpose::erased) return on_sweep_reply(sent, reply, status);
         if (sent.round != round_) return;
         if (sent.purpose == Purpose::recover_vote) return take_recovered_vote(sent.node, status);
-        if (sent.purpose == Purpose::restore_vote) // an earlier, unfinished repair may have restored the vote already
+        if (sent.purpose == Purpose::restore_vote) // an interrupted repair may already have restored the vote
             return status.current_term >= recovered_vote_.term ? next_group() : fail_vote_recovery(sent.node);
         if (sent.purpose == Purpose::confirm) return this->catch_up(sent.node, status, true);
-        // A node that has been elected may still lead in an earlier term until it learns of that.
+        // A node that has just been elected may still lead an earlier term until it learns the result.
         if (!status.is_leader || status.current_term < asked_.term) return look_for_leader();
         this->set_target({status.current_term, sent.node}, status.position);
         waiting_ = 0;
@@ -201,11 +200,10 @@ private:
         if (--waiting_ == 0) next_group();
     }
 
-    // ---- tombstones that a purge has removed from some replicas only, because it ended early or because power was
-    // lost
+    // ---- tombstones that a purge removed from only some replicas, because of an early exit or a power loss
     //
-    // Suppose that one replica has a tombstone and another, which is up to date, has no cell for that key. Then the
-    // second one has purged the tombstone, which all replicas had confirmed. So the first one may remove it, too.
+    // If one replica has a tombstone and another, up-to-date replica has no cell for that key, the second one has
+    // purged the tombstone. All replicas had confirmed it before that, so the first one may drop it too.
 
     std::uint64_t round_of(std::size_t sweep) const noexcept { return round_ * R::replication_factor + sweep; }
     TombstoneSweep* sweep_of(const SentRequest& sent) noexcept {
@@ -293,7 +291,7 @@ private:
     std::uint64_t round_ = 0;
     Leader asked_{};
     std::size_t waiting_ = 0;
-    Leader recovered_vote_{}; // what this node may have voted before it lost its disk
+    Leader recovered_vote_{}; // the vote that this node may have cast before it lost its disk
     std::vector<TombstoneSweep> sweeps_{};
     std::uint64_t repaired_followers_ = 0;
     Result<void> result_{};

@@ -1,4 +1,4 @@
-// The part of one node in a group: it votes, leads, or follows.
+// One node's role in a replica group: voter, leader or follower.
 // docs/decisions/0011-leader-and-followers.md
 #pragma once
 
@@ -19,20 +19,21 @@
 
 namespace kvilt::cluster {
 
-// The pages that a follower is receiving: see CatchUpChunk.
+// Progress of a paged catch-up on the follower: see CatchUpChunk.
 struct CatchUpSession {
     std::uint64_t number;
     Cursor next;
 };
 
-// A node stops leading when it restarts: it may have lost writes that it had numbered, and must not use those numbers
-// again in the same term. Thread-safe under threads::Many; one call at a time holds the lock, and none sends messages.
+// A node gives up leadership when it restarts, because it may have lost writes that it had already numbered, and must
+// not reuse those numbers in the same term. Thread-safe under threads::Many; calls are serialized by one mutex, and
+// none of them sends messages.
 template <class P>
 class GroupParticipant {
 public:
     using C = typename P::Conflict;
 
-    // `shards` are those of the group. `is_replica` is false where all nodes vote and this one has no copy of the
+    // `shards` are the group's shards. `is_replica` is false if all nodes vote and this node does not replicate the
     // group.
     GroupParticipant(NodeId self, bool is_replica, std::span<const ShardId> shards, GroupId group,
                      ReplicaStore<P>& replica_store, NodeMetadata<P>& metadata, const RecentWrites& recent)
@@ -41,8 +42,9 @@ public:
 
     Result<void> open() { return state_.open(); }
 
-    // Call it if this node was running when this group was split off from `former`. If it led that group, it leads this
-    // one in the same term: its next writes have positions after all that it has given. shard_of(key) -> ShardId.
+    // Call if this node was running when this group split off from `former`. If it led that group, it leads this one in
+    // the same term, and its next writes get positions after all that it has already assigned. shard_of(key) returns a
+    // ShardId.
     template <class ShardOf>
     void continue_from(const GroupParticipant& former, ShardOf shard_of) {
         const std::scoped_lock lock(mutex_, former.mutex_);
@@ -50,7 +52,7 @@ public:
         recent_ = former.recent_.part(shards_, shard_of);
         leading_term_.store(former.leading_term(), std::memory_order_release);
     }
-    // Call it when some keys of this group have become another group.
+    // Call when some keys of this group have split off into another group.
     template <class ShardOf>
     void lose_keys(ShardOf shard_of) {
         const std::lock_guard lock(mutex_);
@@ -64,9 +66,9 @@ public:
         return make_status(true);
     }
 
-    // ---- the durable position, where the log syncs every write
+    // ---- the durable position, if the WAL syncs every write
 
-    // Call it when everything up to `position` is durable.
+    // Call when all writes up to `position` are durable.
     void note_synced(Position position) {
         if (const auto lock = lock_for_client()) synced_ = std::max(synced_, position);
     }
@@ -75,8 +77,8 @@ public:
         const auto lock = lock_for_client();
         return lock && position <= synced_;
     }
-    // Like status(), but reports the last position that is known to be durable. Returns nothing if no write of the
-    // present term is.
+    // Like status(), but reports the last position that is known to be durable. Returns nullopt if no write of the
+    // current term is durable yet.
     Result<std::optional<GroupStatus>> synced_status() {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY(state_.reload_after_failure());
@@ -86,12 +88,12 @@ public:
         return status;
     }
 
-    // The term in which this node leads, or 0. It takes no lock: data that was read between two calls with the same
-    // result, not 0, belongs to that term.
+    // Returns the term in which this node leads, or 0. Lock-free: data read between two calls that return the same
+    // nonzero term belongs to that term.
     std::uint64_t leading_term() const noexcept { return leading_term_.load(std::memory_order_acquire); }
 
-    // Votes once in a term, and only for a candidate whose position is not before this node's. So an elected leader has
-    // every write that a majority has.
+    // Grants at most one vote per term, and only to a candidate whose position is at least this node's (Raft's election
+    // restriction). An elected leader therefore has every write that a majority has.
     Result<GroupStatus> vote(const Leader& asked, Position at) {
         const std::lock_guard lock(mutex_);
         KVILT_TRY(state_.reload_after_failure());
@@ -104,8 +106,8 @@ public:
         return make_status(true);
     }
 
-    // Called when a majority has voted for this node. The term begins with a position of its own, which is durable
-    // before any write of the term: so a node never begins the same term twice.
+    // Called once a majority has voted for this node. The term starts with a position of its own, which is made durable
+    // before any write of the term, so a node never starts the same term twice.
     Result<GroupStatus> become_leader(std::uint64_t term) {
         const std::lock_guard lock(mutex_);
         KVILT_TRY(state_.reload_after_failure());
@@ -125,8 +127,8 @@ public:
         return make_status(true);
     }
 
-    // Orders and stores the next write of the group. The bytes of `made` point into the request and into `scratch`;
-    // `before` is the position of the write before it. The status is not `done` if this node does not lead. A value
+    // Assigns the next position to a write and stores it. `made` points into the request and into `scratch`; `before`
+    // is set to the position of the preceding write. The status is not `done` if this node is not the leader. A value
     // that has expired at `now` counts as absent when the request's context is checked.
     Result<GroupStatus> update(const Message& request, Deadline now, std::string& scratch, Cell& made,
                                Position& before) {
@@ -159,8 +161,8 @@ public:
         return write_as_leader(shard, key, *current.cell());
     }
 
-    // Stores the write at `at` if this node is at the position `before`. The status is `done` if this node has all
-    // writes up to `at`.
+    // Appends the write at position `at`, provided that this node is at `before`. The status is `done` if this node
+    // then has all writes up to `at`.
     Result<GroupStatus> replicate(const Leader& leader, Position before, Position at, ShardId shard, Bytes key,
                                   const Cell& cell) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
@@ -172,10 +174,10 @@ public:
         return make_status(true);
     }
 
-    // ---- catching up, on the leader
+    // ---- catch-up: leader side
 
-    // Returns the writes that bring `follower` to the position of this node. The status is not `done` if this node does
-    // not lead in `term`.
+    // Returns the writes that bring `follower` to this node's position. The status is not `done` if this node is not
+    // the leader of `term`.
     Result<GroupStatus> missing_writes(std::uint64_t term, const GroupStatus& follower, std::string& text) {
         const std::lock_guard lock(mutex_);
         KVILT_TRY(state_.reload_after_failure());
@@ -219,7 +221,7 @@ public:
         return status();
     }
 
-    // ---- catching up, on the follower
+    // ---- catch-up: follower side
 
     Result<GroupStatus> take(const Leader& leader, const CatchUpChunk& chunk, Bytes cells) {
         const std::lock_guard lock(mutex_);
@@ -274,7 +276,7 @@ private:
         return state_.set_voted_for(leader);
     }
 
-    // Returns false if the leader's term is over.
+    // Returns false if the leader's term is stale.
     Result<bool> accept_leader(const Leader& leader) {
         KVILT_TRY(state_.reload_after_failure());
         if (leader.term < state_.voted_for().term) return false;
@@ -306,9 +308,9 @@ private:
 
     bool at_end(const Cursor& cursor) const noexcept { return cursor.shard >= shards_.size(); }
 
-    // Turns the writes after this node's position into writes of its own term. The node has only some of them, but must
-    // keep those: each may have replaced an acknowledged write of the same key. No majority has any of them in order,
-    // or a replica that has them in order would have been elected.
+    // Renumbers the cells beyond this node's position, left by an unfinished catch-up, as writes of its own term. The
+    // node has only some of those writes but must keep them, because each may have overwritten an acknowledged write of
+    // the same key. No majority has any of them in order; otherwise a replica that does would have been elected.
     Result<void> adopt_unordered_writes(std::uint64_t term, std::uint64_t& last) {
         const Position position = state_.position();
         for (const ShardId shard : shards_) {
@@ -341,8 +343,8 @@ private:
 
     // ---- applying chunks
 
-    // Refuses the session if this node's position has changed since it was asked for it. It may then have acknowledged
-    // writes that the leader did not have yet when the session began, and must not go back behind them.
+    // Rejects the session if this node's position has changed since it reported it. The node may have acknowledged
+    // writes that the leader did not yet have when the session started, and must not roll them back.
     Result<GroupStatus> begin_session(const Leader& leader, const CatchUpChunk& chunk) {
         if (chunk.from != state_.position() || chunk.incomplete != state_.incomplete()) return make_status(false);
         if (chunk.after != 0 && !(session_ && session_->number == chunk.after && at_end(session_->next)))
@@ -379,7 +381,7 @@ private:
         return make_status(true);
     }
 
-    // Takes over the leader's position.
+    // Applies the final writes and adopts the leader's position.
     Result<GroupStatus> finish_catch_up(const CatchUpChunk& chunk, Bytes cells) {
         TermHistory history;
         if (!history.read(chunk.history)) return failure(Errc::corruption, "catch up", "the term history is malformed");
@@ -413,8 +415,8 @@ private:
     GroupState<P> state_;
     RecentWrites recent_;
     Position synced_{};
-    Leader known_leader_{};                   // the last leader that a message has named
-    std::optional<CatchUpSession> session_{}; // the session by which this node catches up
+    Leader known_leader_{};                   // the leader named by the latest message
+    std::optional<CatchUpSession> session_{}; // the catch-up in progress, if any
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
     [[no_unique_address]] mutable typename P::Threads::Mutex mutex_{};
 };

@@ -1,4 +1,4 @@
-// What a node keeps about a group across restarts: its vote, its position, and the history of terms.
+// A node's persistent state for one group: its vote, its position and the term history.
 // docs/decisions/0011-leader-and-followers.md
 #pragma once
 
@@ -12,10 +12,12 @@
 
 namespace kvilt::cluster {
 
-//   vote/G       u64: term << 16 | node        the last vote: the node obeys no leader of an earlier term
-//   position/G   position | u8 1: incomplete   written together with the cells up to that position
-//   terms/G      history                       written together with the first position of a term
-// For one thread at a time.
+// Records, for group G:
+// - vote/G: u64, term << 16 | node. The latest vote; the node rejects leaders of earlier terms.
+// - position/G: position | u8, 1 if incomplete. Written atomically with the cells up to that position.
+// - terms/G: the term history. Written atomically with the first position of a term.
+//
+// Not thread-safe.
 template <class P>
 class GroupState {
 public:
@@ -24,8 +26,8 @@ public:
           terms_name_(terms_record(group)) {}
 
     Result<void> open() { return load(); }
-    // Call it first: after a failed write only the engine knows whether the write took effect, so the state is read
-    // again.
+    // Call before using the state. After a failed write, only the engine knows whether the write took effect, so the
+    // state is reloaded.
     Result<void> reload_after_failure() { return loaded_ ? Result<void>() : load(); }
 
     const Leader& voted_for() const noexcept { return voted_for_; }
@@ -33,14 +35,14 @@ public:
     bool incomplete() const noexcept { return incomplete_; }
     const TermHistory& history() const noexcept { return history_; }
 
-    // Makes the vote durable, with everything that was written before.
+    // Makes the vote durable, along with everything written before it.
     Result<void> set_voted_for(const Leader& leader) {
         KVILT_TRY(metadata_.write_durably(vote_record(group_), pack(leader)));
         voted_for_ = leader;
         return {};
     }
 
-    // Writes `records` and the new position `to` together.
+    // Atomically writes `records` and the new position `to`.
     Result<void> advance_to(EngineBatch& records, Position to, bool incomplete = false) {
         if (to.term == position_.term) return write(records, to, incomplete, nullptr);
         TermHistory history = history_;

@@ -1,4 +1,4 @@
-// An operation that needs the leader of a group: it finds the leader, or gets one elected.
+// Base class for operations that need a group's leader: leader discovery and leader election.
 // docs/decisions/0011-leader-and-followers.md
 #pragma once
 
@@ -16,10 +16,10 @@ struct PollReply {
     GroupStatus status;
 };
 
-// First uses the leader that the coordinator remembers. If there is none, or if it does not answer or no longer leads,
-// the operation asks a majority of the voters for their status. The replies name the leader, or the replica with the
-// latest position, for which the operation then asks for votes. Several operations may do so at the same time, because
-// each voter votes once in a term; threads of one process take turns (see ElectionLocks).
+// Tries the coordinator's cached leader first. If there is none, or it does not answer or no longer leads, the
+// operation polls a majority of the voters for their status. The replies identify either the leader or the most
+// up-to-date replica, for which the operation then requests votes. Concurrent elections are safe, because each voter
+// votes once per term; threads of one process take turns (see ElectionLocks).
 template <class Coordinator>
 class LeaderOperation : public ParallelOperation<Coordinator> {
 public:
@@ -29,12 +29,12 @@ public:
     using Base::Base;
 
 protected:
-    // The leader may have stopped leading in the meantime: call find_leader() again then.
+    // The leader may have been deposed in the meantime. In that case, call find_leader() again.
     virtual void on_leader_found(const Leader& leader) = 0;
     virtual void on_no_leader(const std::string& why) = 0;
 
-    // `without` has forgotten its votes, so it is not asked for one. The nodes in `lost` have lost their disks and
-    // cannot vote: if the other voters are no majority, all of them must agree.
+    // `without` has forgotten its votes, so it is not asked to vote. The nodes in `lost` have lost their disks and
+    // cannot vote either; if the remaining voters are not a majority, they must be unanimous.
     void set_group(GroupId group, NodeId without = no_node, const std::vector<NodeId>& lost = {}) {
         const auto& placement = this->coordinator().placement();
         this->enter_latest_placement();
@@ -58,7 +58,7 @@ protected:
 
     GroupId group() const noexcept { return group_; }
     const std::vector<NodeId>& replicas() const noexcept { return replicas_; }
-    // Not if the node is down, or still receives the shards of the group.
+    // Returns false if the replica is down or is still receiving the group's shards.
     bool can_answer(NodeId replica) const {
         const auto& placement = this->coordinator().placement();
         return this->coordinator().alive(replica) && !placement.may_lack(placement.first_shard(group_), replica);
@@ -68,14 +68,14 @@ protected:
             std::count_if(replicas_.begin(), replicas_.end(), [&](NodeId replica) { return can_answer(replica); }));
     }
 
-    // Calls on_leader_found() or on_no_leader(), at once or later.
+    // Calls on_leader_found() or on_no_leader(), either immediately or later.
     void find_leader() {
         const auto believed = this->coordinator().leader_cache().leader(group_);
         if (believed && may_lead(*believed) && !tried(*believed)) return use_leader(*believed);
         poll_voters();
     }
 
-    // Asks the voters directly. Call it when a refusal has told of a fence.
+    // Polls the voters, bypassing the leader cache. Call it after a rejection has revealed a fence.
     void poll_voters() {
         if (++attempts_ > attempts_max || this->is_outdated()) return give_up();
         take_turn_in_group();
@@ -95,7 +95,7 @@ protected:
         if (auto* const locks = this->coordinator().election_locks()) this->take_turn(locks->of(group_));
     }
 
-    // Whether the node is suspect, and the others can elect a leader without it.
+    // Returns whether the node is suspect and the others can elect a leader without it.
     bool avoids(NodeId node) const {
         if (!this->coordinator().suspects(node)) return false;
         const auto is_healthy = [this](NodeId voter) {
@@ -115,7 +115,7 @@ protected:
         this->coordinator().leader_cache().observe_term(group_, status.current_term);
     }
 
-    // A message about the group, with a term and its leader if there is one.
+    // Builds a message for the group, optionally with a term and its leader.
     Message about_group(MessageKind kind, const Leader& leader = {}) const {
         return {.kind = kind,
                 .leader = leader.node,
@@ -126,7 +126,7 @@ protected:
     static bool among(const std::vector<NodeId>& nodes, NodeId node) {
         return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
     }
-    // Greater than all terms that only lost disks know, since such a disk may come back.
+    // Returns a term above any that only lost disks know of, since such a disk may come back.
     std::uint64_t term_after_loss() const noexcept { return this->coordinator().fence_epoch() << 20; }
 
     bool is_election_message(const SentRequest& sent) const noexcept { return sent.purpose <= Purpose::begin_term; }
@@ -151,7 +151,7 @@ protected:
             break;
         }
     }
-    // A voter has refused, or has not answered.
+    // Handles a voter that rejected the request or did not answer.
     void miss_election_reply(const SentRequest& sent) {
         if (sent.round != round_) return;
         switch (sent.purpose) {
@@ -207,8 +207,9 @@ private:
                      std::to_string(voters_.size()) + " nodes must be reachable to elect one");
     }
 
-    // A majority of the voters knows the last elected leader, if it still leads. If they name none, the others are
-    // heard, too, before a new election: one of them may lead by now, and the result of its writes would be unknown.
+    // Any majority of the voters knows the last elected leader, if it still leads. If the replies name none, waits for
+    // the remaining voters before starting an election: one of them may lead by now, and deposing it would leave the
+    // outcome of its writes unknown.
     void conclude_poll() {
         Leader last{};
         for (const auto& [node, status] : poll_replies_)
@@ -238,15 +239,16 @@ private:
         elect(last.term + 1);
     }
 
-    // Whether the node has votes for a term that it has not begun yet, because another operation is about to ask it to.
-    // A later term would end that one, and the result of writes in it would be unknown. So this operation completes the
-    // election, but only once for each term: the votes may be split. The node may have been polled before it voted.
+    // Returns whether the node has votes for a term that it has not started yet, because another operation is about to
+    // ask it to. A later term would end that term and leave the outcome of its writes unknown, so this operation
+    // completes the election instead. It does so only once per term, because the vote may be split. The node may have
+    // been polled before it voted.
     bool may_begin(const GroupStatus& status, const Leader& last) {
         if (status.position.term >= last.term) return false;
         return !among(excluded_, last.node) && std::exchange(completed_term_, last.term) != last.term;
     }
 
-    // Proposes the replica with the latest position; if several have it, the first one in the placement.
+    // Nominates the replica with the latest position. Ties go to the first in preference order.
     void elect(std::uint64_t term) {
         const PollReply* best = nullptr;
         for (const NodeId replica : replicas_)
@@ -286,16 +288,16 @@ private:
 
     GroupId group_ = 0;
     std::vector<NodeId> replicas_{};
-    std::vector<NodeId> voters_{}; // the replicas first
-    std::vector<NodeId> unable_{}; // to vote
-    std::size_t needed_ = 0;       // votes, and replies to a poll
+    std::vector<NodeId> voters_{}; // replicas first
+    std::vector<NodeId> unable_{}; // nodes that cannot vote
+    std::size_t needed_ = 0;       // quorum size, for votes and polls
     std::vector<Leader> tried_{};
-    std::vector<NodeId> excluded_{}; // candidates that failed: their logs may be full or damaged
+    std::vector<NodeId> excluded_{}; // failed candidates, whose WAL may be full or corrupt
     std::size_t attempts_ = 0;
     std::uint64_t round_ = 0;
     std::vector<PollReply> poll_replies_{};
-    std::uint64_t polled_for_term_ = 0; // of another operation's election, which may have begun after our poll
-    std::uint64_t completed_term_ = 0;  // of the last election of another operation that this one has completed
+    std::uint64_t polled_for_term_ = 0; // term of another operation's election, possibly newer than our poll
+    std::uint64_t completed_term_ = 0;  // term of the last such election that this operation completed
     Leader candidate_{};
     std::vector<NodeId> granted_{};
 };

@@ -1,4 +1,4 @@
-// The conflict policy of a ring with leaders: stamps contain the position that the leader has given to a write.
+// The conflict policy of a ring with leaders. Each stamp holds the position that the leader assigned to the write.
 // docs/formats/stamps.md
 #pragma once
 
@@ -11,11 +11,12 @@
 
 namespace kvilt::cluster {
 
-// Replaces the store's own conflict policy C in the engines of such a ring. One node orders the writes of a key, so
-// concurrent writes need no join. It takes from C whether a write must name the version that it replaces, and checks
-// that exactly. Only the leader replaces an expired value, so there is no expired(): see GroupParticipant::expire().
-//   stamp     u64 term | u64 sequence | u64 deadline, if the value has a TTL | u8 flags: 1 for a tombstone
-//   context   the first 16 bytes of the stamp
+// Replaces the store's conflict policy C in the engines of such a ring. A single node orders the writes to a key, so
+// there are no concurrent writes to merge. C determines only whether a write must name the version that it replaces,
+// and that check is exact. Only the leader replaces an expired value, so there is no expired(): see
+// GroupParticipant::expire().
+// - Stamp: u64 term | u64 sequence | u64 deadline, if the value has a TTL | u8 flags, 1 for a tombstone.
+// - Context: the first 16 bytes of the stamp.
 template <ConflictPolicy C>
 struct LeaderOrder {
     using Options = typename C::Options;
@@ -64,7 +65,7 @@ struct LeaderOrder {
         return flags == 0 ? cell.value.size() <= value_bytes_max : flags == 1 && cell.value.empty();
     }
 
-    // Whether a write with this context may replace `present`. Errc::conflict.
+    // Checks that a write with this context may replace `present`. Returns Errc::conflict on a version mismatch.
     static Result<void> check(const Cell* present, Bytes context) {
         if constexpr (!compares) {
             if (!context.empty())
@@ -94,7 +95,7 @@ struct LeaderOrder {
         return {Kind::put, scratch, erases ? Bytes() : value};
     }
 
-    // Makes the cell of a leader in the term `by.incarnation`, after the sequence `by.time`.
+    // Creates the cell that the leader of term `by.incarnation` would write after sequence number `by.time`.
     static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
         KVILT_TRY(check(present, context));
@@ -105,7 +106,7 @@ private:
     static Bytes named(const Cell& cell) noexcept { return cell.stamp.substr(0, Position::bytes); }
     static bool erased(const Cell& cell) noexcept { return cell.stamp.back() != 0; }
 
-    // "7 of term 2"
+    // For example, "7 of term 2".
     static std::string describe(Bytes context) {
         if (context.empty()) return "none";
         return std::to_string(coding::load<std::uint64_t>(context.data() + 8)) + " of term " +
@@ -124,7 +125,7 @@ struct StoredConflictPolicy<C, ReplicationKind::leader> {
 };
 } // namespace detail
 
-// The conflict policy by which the engines of a store keep their records: C, or LeaderOrder<C> in a ring with leaders.
+// The conflict policy with which a store's engines keep their records: C, or LeaderOrder<C> in a ring with leaders.
 template <ConflictPolicy C, ReplicationPolicy R>
 using StoredConflictPolicy = typename detail::StoredConflictPolicy<C, R::kind>::type;
 

@@ -1,4 +1,4 @@
-// Reads in a ring with leaders: of one key, or of one page of a scan.
+// Reads in a ring with leaders: point lookups and scan pages.
 #pragma once
 
 #include <kvilt/detail/ring/leader/follower_catch_up.hpp>
@@ -16,10 +16,10 @@
 
 namespace kvilt::cluster {
 
-// Asks the leader for the data, and at the same time the other replicas whether they still accept the leader's term. As
-// many replicas as the plan needs must accept it, and must have all writes up to the one that is returned; the
-// operation brings those that lack some up to date first. So every later leader has the result, and the result includes
-// every write that was acknowledged before the read.
+// Asks the leader for the data and, in parallel, asks the followers to confirm that they still accept its term. As many
+// replicas as the plan requires must confirm the term and must have all writes up to the one returned; the operation
+// first catches up any that lag. As a result, every later leader has the value that was read, and the read reflects
+// every write acknowledged before it started.
 //
 // A leader that finds an expired value erases it and returns the tombstone. The followers must then have that write
 // like any other, so the value stays absent whatever the clock of a later leader shows.
@@ -63,7 +63,7 @@ private:
         level_ == ConsistencyLevel::one ? ask_any() : this->find_leader();
     }
 
-    // ---- ConsistencyLevel::one: any replica, whose data may be old
+    // ---- ConsistencyLevel::one: any replica, possibly stale
 
     void ask_any() {
         NodeId chosen = no_node;
@@ -177,7 +177,7 @@ private:
     Leader asked_leader_{};
     bool answered_ = false;
     bool found_expired_ = false; // if so, followers are brought up to date even after the read has finished
-    std::vector<std::pair<NodeId, GroupStatus>> stood_by_{}; // replies that came before the leader's
+    std::vector<std::pair<NodeId, GroupStatus>> stood_by_{}; // confirmations that arrived before the leader's reply
     std::vector<NodeId> asked_{};
     ReadSummary summary_{};
 };
@@ -196,7 +196,7 @@ public:
     LeaderKeyRead(Coordinator& coordinator, Bytes key, ConsistencyLevel level, ShardId shard)
         : Base(coordinator, shard, level, "read"), key_(key) {}
 
-    // Once the operation is done: the cell, or nothing if the key has none.
+    // Returns the cell, or nullopt if the key has none. Valid once the operation is done.
     const std::optional<Cell>& cell() const noexcept { return cell_.cell(); }
 
 private:
@@ -225,7 +225,7 @@ public:
     LeaderPage(Coordinator& coordinator, PageRequest request)
         : Base(coordinator, request.shard, request.level, "scan"), request_(std::move(request)) {}
 
-    // Call it after success: see PageOperation::page().
+    // Call after success: see PageOperation::page().
     template <class ValueOf>
     Result<Page> page(ValueOf value_of) const {
         Page page;

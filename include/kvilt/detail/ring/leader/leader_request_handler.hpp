@@ -1,4 +1,4 @@
-// Carries out the requests that other nodes send to this one, in a ring with leaders.
+// Handles the requests that a node receives in a ring with leaders.
 #pragma once
 
 #include <kvilt/detail/ring/leader/group_participant.hpp>
@@ -12,8 +12,8 @@
 
 namespace kvilt::cluster {
 
-// Passes requests that have nothing to do with leaders to the common RequestHandler, but refuses those that would write
-// out of order. Thread-safe under threads::Many.
+// Forwards requests that do not involve leaders to the common RequestHandler, but rejects any that would bypass the
+// leader's write order. Thread-safe under threads::Many.
 template <class P, class Coordinator>
 class LeaderRequestHandler {
 public:
@@ -28,9 +28,10 @@ public:
 
     Result<void> open() { return join_groups(); }
 
-    // Call it when the node has recorded another table of members, while it handles no requests.
+    // Call after the node has recorded a new member table, while it handles no requests.
     void follow_members() {
-        if (joined_version_ != members_.version()) (void)join_groups(); // what fails is read again at the next request
+        // on failure, the next request reloads the state
+        if (joined_version_ != members_.version()) (void)join_groups();
     }
 
     void handle(const Message& request, ReplySink& sink) {
@@ -42,7 +43,7 @@ public:
         handle_own(request, sink);
     }
 
-    // The same for a request that this node sends to itself, to receive the shard.
+    // Like handle(), but also serves a shard that is still incoming. The node sends itself such requests to fill it.
     void handle_own(const Message& request, ReplySink& sink) {
         switch (request.kind) {
         case MessageKind::read_members:
@@ -74,7 +75,7 @@ public:
         base_.refuse(reply, served.error(), sink);
     }
 
-    std::uint64_t superseded_writes() const noexcept { return 0; } // with a leader no write comes late
+    std::uint64_t superseded_writes() const noexcept { return 0; } // a leader's writes never arrive late
     std::uint64_t corruption_errors() const noexcept { return base_.corruption_errors(); }
     std::uint64_t failed_writes() const noexcept { return base_.failed_writes(); }
 
@@ -92,8 +93,8 @@ private:
         }
     }
 
-    // Takes part in the groups that this node has a replica of, and in no others. In a group that it was in already it
-    // goes on as before.
+    // Joins the groups that this node replicates or votes in, and leaves the others. Groups that it was already in keep
+    // their state.
     Result<void> join_groups() {
         const auto& placement = coordinator_.placement();
         const auto& options = coordinator_.replication();
@@ -118,7 +119,7 @@ private:
                                                      replica_store_, metadata_, recent);
             if (auto opened = groups_[group]->open(); !opened && joined) joined = std::move(opened);
             if (known == 0 || group < known || is_new) continue;
-            GroupId former = group; // the one in which this node was: several groups may have been split at once
+            GroupId former = group; // the ancestor that this node was in: several splits may have happened at once
             while (former >= known) former = placement.former_group(former);
             const Group* const of = before[former] != nullptr ? before[former].get() : groups_[former].get();
             if (of != nullptr) groups_[group]->continue_from(*of, shard_of);
@@ -129,7 +130,7 @@ private:
         return joined;
     }
 
-    // Adds this node's status to the reply. The status is `done` if the node was in the same term and complete both
+    // Adds this node's status to the reply. The status is `done` if the node was complete and in the same term both
     // before and after the request.
     class StatusReplySink final : public ReplySink {
     public:
@@ -208,9 +209,9 @@ private:
         return position;
     }
 
-    // Before it reports a position, it makes the writes up to it as durable as the log makes every write, or as the
-    // request asks. While this node receives the shard it only tells itself: NodeMembers::finish_receiving() makes
-    // everything durable.
+    // Before reporting a position, syncs the writes up to it if the WAL syncs every write or the request asks for it.
+    // While this node is receiving the shard, it reports only to itself, and NodeMembers::finish_receiving() syncs
+    // everything.
     Result<void> answer(Group& group, const Result<GroupStatus>& status, const Message& request, Message& reply,
                         ReplySink& sink) {
         if (!status) return std::unexpected(status.error());
@@ -230,8 +231,9 @@ private:
 
     bool syncs_every_write() const { return P::durable && replica_store_.engine().syncs({}); }
 
-    // A request that names a term comes from a read. It asks whether the term is still valid and how far this node's
-    // writes are durable: so the read does not wait for the sync of a write that it does not return.
+    // A request that carries a term comes from a read, which asks whether the term is still current and up to which
+    // position this node's writes are durable. The read therefore does not wait for the sync of a write that it does
+    // not return.
     Result<void> report_status(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         if (request.term != 0 && syncs_every_write()) {
             KVILT_TRY_ASSIGN(synced, group.synced_status());
@@ -243,8 +245,8 @@ private:
         return answer(group, group.status(), request, reply, sink);
     }
 
-    // Any replica answers if the request names no leader, else only that leader. Data and position in the reply belong
-    // to the same term, so the reader can ask other nodes whether they have that position.
+    // If the request names a leader, only that leader answers; otherwise any replica does. The data and the position in
+    // the reply belong to the same term, so the reader can ask other nodes whether they have that position.
     Result<void> read(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         CellBuffer cell;
         const auto read_cell = [&]() -> Result<void> {
@@ -388,7 +390,7 @@ private:
     Coordinator& coordinator_;
     Members& members_;
     PlacementVersion joined_version_ = 0;
-    std::vector<std::unique_ptr<Group>> groups_{}; // null for groups in which this node has no part
+    std::vector<std::unique_ptr<Group>> groups_{}; // null for groups that this node is not in
 };
 
 } // namespace kvilt::cluster

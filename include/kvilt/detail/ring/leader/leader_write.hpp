@@ -13,9 +13,9 @@
 
 namespace kvilt::cluster {
 
-// The leader makes the cell, which thereby has its place in the order, and the coordinator sends it to the other
-// replicas. If the leader refuses, nothing was written. If its reply is lost, or if too few replicas have confirmed the
-// write, the result is unknown.
+// The leader creates the cell, which fixes its position in the write order, and the coordinator replicates it to the
+// followers. If the leader rejects the write, nothing was written. If its reply is lost, or too few replicas
+// acknowledge the write, the outcome is unknown.
 template <class Coordinator>
 class LeaderWrite final : public FollowerCatchUp<Coordinator> {
 public:
@@ -41,7 +41,7 @@ public:
     }
 
     const WriteSummary& written() const noexcept { return written_; }
-    // Once the operation is done: the written cell.
+    // Returns the written cell. Valid once the operation is done.
     const std::optional<Cell>& cell() const noexcept { return cell_.cell(); }
 
 private:
@@ -130,7 +130,7 @@ private:
         this->ask(this->leader().node, Purpose::confirm, 0, sync);
     }
 
-    // If the leader itself refuses, nothing was written.
+    // If the leader itself rejects the write, nothing was written.
     void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
         if (sent.purpose != Purpose::request) return;
         if (code != Errc::unavailable) return this->fail(code, "write", std::string(why));
@@ -146,7 +146,7 @@ private:
         conclude();
     }
     void on_catch_up_failed(NodeId) override {}
-    // The next leader may have the write or not, so its result stays unknown.
+    // The next leader may or may not have the write, so its outcome remains unknown.
     void on_deposed() override {}
 
     void conclude() {

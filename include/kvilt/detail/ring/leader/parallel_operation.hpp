@@ -1,4 +1,4 @@
-// An operation that sends requests to several nodes at the same time, and matches each reply with its request.
+// Base class for operations that send requests to several nodes concurrently and match each reply to its request.
 #pragma once
 
 #include <kvilt/detail/ring/leader/position.hpp>
@@ -17,7 +17,7 @@
 namespace kvilt::cluster {
 
 enum class Purpose : std::uint8_t {
-    poll_voters, // ask for status: who leads, and which replica has the latest position?
+    poll_voters, // who leads, and which replica has the latest position?
     request_vote,
     begin_term,
     request, // the read or write itself
@@ -25,8 +25,8 @@ enum class Purpose : std::uint8_t {
     append_write,
     read_catch_up,
     apply_catch_up,
-    recover_vote, // for which terms may the asking node have voted before it lost its disk?
-    restore_vote, // of the asking node to itself, so that it does not vote again in that term
+    recover_vote, // in which terms may this node have voted before it lost its disk?
+    restore_vote, // sent by a node to itself, so that it does not vote again in that term
     erased,       // list tombstones that the other replica may have purged
     read_cells,
     forget,
@@ -36,7 +36,7 @@ struct SentRequest {
     std::uint64_t tag = 0;
     NodeId node = no_node;
     Purpose purpose = Purpose::request;
-    std::uint64_t round = 0; // its meaning is up to the derived class
+    std::uint64_t round = 0; // interpreted by the derived class
 };
 
 struct OwnedBytes {
@@ -50,8 +50,8 @@ struct OutgoingRequest {
     SentRequest sent;
 };
 
-// ask() only queues a request. The queue is sent when the present call is complete, so that calls do not nest over a
-// network that delivers within send().
+// ask() only queues a request. The queue is flushed when the current call ends, so that calls do not recurse on a
+// network that delivers synchronously within send().
 template <class Coordinator_>
 class ParallelOperation : public Operation {
 public:
@@ -91,14 +91,14 @@ public:
         if (unanswered_.empty()) expire();
     }
 
-    // Treats all requests without a reply as lost.
+    // Treats all unanswered requests as lost.
     void retry() final {
         const auto open = std::exchange(unanswered_, {});
         for (const SentRequest& sent : open) handle_loss(sent);
         send_all();
     }
 
-    std::uint64_t bytes() const noexcept { return bytes_; } // of all messages to other nodes and from them
+    std::uint64_t bytes() const noexcept { return bytes_; } // message bytes exchanged with other nodes
 
 protected:
     virtual void begin() = 0;
@@ -109,7 +109,8 @@ protected:
     // Called when the operation is not done, and only suspects can still reply.
     virtual void on_stalled() = 0;
 
-    // What `message` points to must outlive the operation. Pass context and payload in `owned` if they do not.
+    // The bytes that `message` refers to must outlive the operation. If its context or payload do not, pass them in
+    // `owned`.
     void ask(NodeId node, Purpose purpose, std::uint64_t round, Message message, OwnedBytes owned = {}) {
         const SentRequest sent{tag(++asked_ % phases), node, purpose, round};
         message.operation = sent.tag;
@@ -132,7 +133,7 @@ protected:
 
     // Locks `mutex` until end_turn() or the end of the operation. Without queues, the turn also ends when there is
     // nothing left to send. An operation holds at most one such lock, so operations cannot deadlock. Turns only avoid
-    // wasted work, so an operation goes on without one if the owner seems to be stuck.
+    // wasted work, so an operation continues without the lock if its owner appears to be stuck.
     void take_turn(typename Coordinator::Mutex& mutex) {
         if (turn_.mutex() == &mutex) return;
         end_turn();
@@ -149,15 +150,14 @@ protected:
     void end_turn() noexcept { turn_ = {}; }
     void end_turn_after_sending() noexcept { sending_turn_ = std::move(turn_); }
 
-    // Whether there was a fence since the operation began.
+    // Returns whether there has been a fence since the operation started.
     bool is_fenced() const noexcept { return coordinator_.fence_epoch() > fence_epoch_; }
-    // From now on requests carry the latest fence epoch. Earlier replies must not be counted any more.
+    // Makes later requests carry the latest fence epoch. Earlier replies must no longer be counted.
     void enter_latest_fence_epoch() noexcept { fence_epoch_ = coordinator_.fence_epoch(); }
 
-    // Whether the members of the ring have changed since the operation has taken its replicas from the placement: other
-    // nodes may be replicas now.
+    // Returns whether the membership has changed since the operation chose its replicas.
     bool is_outdated() const noexcept { return coordinator_.placement().placement_version() != placement_version_; }
-    // Call it before the operation takes replicas from the placement.
+    // Call before the operation chooses replicas from the placement.
     void enter_latest_placement() noexcept { placement_version_ = coordinator_.placement().placement_version(); }
 
     // Returns false if no reply will come.

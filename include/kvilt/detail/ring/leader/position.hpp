@@ -1,4 +1,4 @@
-// The position of a replica in the order of its group's writes, and the terms that led to it.
+// A replica's position in its group's write order (Raft's term and log index), and the history of terms.
 // docs/decisions/0011-leader-and-followers.md
 #pragma once
 
@@ -12,8 +12,8 @@
 
 namespace kvilt::cluster {
 
-// The writes of a group are numbered without gaps, and a term has at most one leader. So a position names one write and
-// implies all writes before it.
+// A group's writes are numbered without gaps, and a term has at most one leader. A position therefore identifies one
+// write and all writes before it.
 struct Position {
     std::uint64_t term = 0;
     std::uint64_t sequence = 0;
@@ -31,8 +31,8 @@ struct Position {
     friend auto operator<=>(const Position&, const Position&) = default;
 };
 
-// The terms from which a replica has writes, each with its first sequence.
-//   u64 term | u64 first, for each, ascending
+// The terms from which a replica has writes, each with its first sequence number. Encoded as u64 term | u64 first
+// sequence number, in ascending order.
 class TermHistory {
 public:
     void begin(std::uint64_t term, std::uint64_t first) {
@@ -40,7 +40,7 @@ public:
         if (terms_.size() > terms_max) terms_.erase(terms_.begin());
     }
 
-    // Whether the writes up to `end` in this history include the one at `at`.
+    // Returns whether this history, which ends at `end`, includes the write at `at`.
     bool contains(Position at, Position end) const noexcept {
         if (at == Position{}) return true;
         for (std::size_t n = 0; n < terms_.size(); ++n)
@@ -48,8 +48,8 @@ public:
         return false;
     }
 
-    // The last position that two replicas at `end` and `other_end` have in common. Nothing if it is older than both
-    // histories.
+    // Returns the last position shared by two replicas that are at `end` and `other_end`, or nullopt if it is too old
+    // for the histories to show.
     std::optional<Position> common(Position end, const TermHistory& other, Position other_end) const noexcept {
         for (std::size_t n = terms_.size(); n-- != 0;)
             for (std::size_t m = other.terms_.size(); m-- != 0;)
@@ -86,7 +86,7 @@ private:
         std::uint64_t term;
         std::uint64_t first;
     };
-    static constexpr std::size_t terms_max = 1024; // a follower that missed more terms gets all cells anew
+    static constexpr std::size_t terms_max = 1024; // a follower that missed more terms gets a full copy
 
     std::uint64_t last(std::size_t n, Position end) const noexcept {
         return n + 1 < terms_.size() ? terms_[n + 1].first - 1 : end.sequence;
@@ -96,16 +96,16 @@ private:
     std::vector<Term> terms_{};
 };
 
-// The status of a node in a group. It is part of each reply about a group.
+// A node's status in a group. Included in every reply that concerns the group.
 struct GroupStatus {
-    bool done = false;              // whether the node did what it was asked
-    std::uint64_t current_term = 0; // the greatest term in which it has voted or obeyed a leader
+    bool done = false;              // whether the node carried out the request
+    std::uint64_t current_term = 0; // the highest term in which it has voted or accepted a leader
     std::uint32_t leader = 0;       // the leader of that term, or the node that it voted for
     Position position{};
     bool is_leader = false;  // whether this node leads in that term
     bool incomplete = false; // whether it has some of the writes after `position`, but not all
 
-    // u8 flags | u64 promised | u32 leader | position
+    // u8 flags | u64 current_term | u32 leader | position
     std::string text() const {
         std::string text(1, static_cast<char>((done ? 1 : 0) | (is_leader ? 2 : 0) | (incomplete ? 4 : 0)));
         coding::append(text, current_term);
@@ -124,12 +124,12 @@ struct GroupStatus {
         return status;
     }
 
-    // Whether the node was complete and in the same term from this status until `later`.
+    // Returns whether the node was complete and in the same term from this status until `later`.
     bool is_consistent_until(const GroupStatus& later) const noexcept {
         return !incomplete && !later.incomplete && position.term == later.position.term;
     }
 
-    // Whether the node has all writes of the leader of `at.term` up to `at`.
+    // Returns whether the node has all writes up to `at` from the leader of `at.term`.
     bool has(Position at) const noexcept {
         return !incomplete && position.term == at.term && current_term == at.term && position.sequence >= at.sequence;
     }

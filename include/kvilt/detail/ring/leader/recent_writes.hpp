@@ -1,4 +1,4 @@
-// The keys that a leader has written last, so that a follower that is only a little behind catches up without a scan.
+// The keys that a leader wrote most recently, so that a slightly lagging follower can catch up without a scan.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -13,8 +13,7 @@
 
 namespace kvilt::cluster {
 
-// Remembers all writes after the sequence `floor`. Drops the oldest ones when there are too many, or when their cells
-// have too many bytes.
+// Holds all writes after the sequence number `floor`. Drops the oldest when the count or byte limit is exceeded.
 class RecentWrites {
 public:
     RecentWrites(std::size_t count_max, std::size_t bytes_max) : count_max_(count_max), bytes_max_(bytes_max) {}
@@ -25,7 +24,8 @@ public:
         floor_ = floor;
     }
 
-    // The writes to keys of these shards, which must be ascending. They may have had other shards before.
+    // Returns the writes whose keys now belong to `shards`, which must be ascending. The keys may have been in other
+    // shards when they were written.
     template <class ShardOf>
     RecentWrites part(std::span<const ShardId> shards, ShardOf shard_of) const {
         RecentWrites part(count_max_, bytes_max_);
