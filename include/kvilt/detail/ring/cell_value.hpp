@@ -1,4 +1,4 @@
-// Reduces a cell to the one value that a plain read returns.
+// Reduces a cell to the single value that a plain read returns.
 #pragma once
 
 #include <kvilt/backend/backend.hpp>
@@ -10,8 +10,8 @@
 
 namespace kvilt::cluster {
 
-// Calls use(Bytes) with the value, or with the merge of concurrent values. Returns false if there is none.
-// Errc::siblings if there are several and the policy has no merge.
+// Calls use(Bytes) with the value, or with the merge of its siblings. Returns false if there is no value, and
+// Errc::siblings if there are several and the policy has no merge function.
 template <ConflictPolicy C, class Use>
 Result<bool> use_value(const Cell& cell, Use&& use) {
     const std::size_t values = C::values(cell);
@@ -32,7 +32,7 @@ Result<bool> use_value(const Cell& cell, Use&& use) {
     }
 }
 
-// Like use_value(), for any key of the store. The policy's merge function knows only the user's values.
+// Like use_value(), for any key of the store. The policy's merge function understands only user values.
 template <ConflictPolicy C, class Use>
 Result<bool> use_value_of([[maybe_unused]] Bytes key, const Cell& cell, Use&& use) {
     if constexpr (!C::total_order)

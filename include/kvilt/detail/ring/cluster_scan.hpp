@@ -1,4 +1,4 @@
-// A scan over a ring: it reads pages of the shards from as many replicas as a read asks, and joins them.
+// Range scans over a ring. Each page of a shard is read from a read quorum, and the replies are merged.
 #pragma once
 
 #include <kvilt/core/range.hpp>
@@ -18,18 +18,18 @@
 
 namespace kvilt::cluster {
 
-// The position of a ClusterScan in a shard. There is one for each shard, or a single one if the partition keeps keys in
+// A ClusterScan's position in a shard. A scan has one per shard, or a single one if the partition policy preserves key
 // order.
 struct PageCursor {
     ShardId shard = 0;
-    std::optional<std::string> from{}; // where the next page begins
+    std::optional<std::string> from{}; // start of the next page
     KeyPage page{};
     std::size_t at = 0;
 };
 
-// A detail::Cursor, but not a snapshot: each page shows the replicas as they were when it was read, and each seek or
-// change of direction reads new pages. If the partition keeps keys in order, the scan reads one shard after the other,
-// else it merges all shards. Shards may be split and move meanwhile. Must end before the store does.
+// A detail::Cursor without snapshot isolation: each page reflects the replicas at the time it was read, and every seek
+// or change of direction reads new pages. With an order-preserving partition policy, the scan reads the shards in
+// sequence; otherwise it merges all of them. Shards may be split or moved during the scan. Must not outlive the store.
 template <class Ring>
 class ClusterScan : public kvilt::detail::CursorBase<ClusterScan<Ring>> {
 public:
@@ -37,22 +37,22 @@ public:
     using Page = KeyPage;
     using C = typename Ring::Conflict;
 
-    // Reads only the shard `only`, if there is one. If the partition keeps keys in order, the range alone decides: its
-    // keys may get another shard by a split.
+    // If `only` is set, reads just that shard. With an order-preserving partition policy, only the range matters,
+    // because a split can move its keys to another shard.
     ClusterScan(Coordinator& coordinator, const RingNodes<Ring>& nodes, Range range, ConsistencyLevel level,
                 KeySpace rows, std::optional<ShardId> only = std::nullopt)
         : coordinator_(&coordinator), nodes_(&nodes), range_(std::move(range)), level_(level), rows_(rows), only_(only),
           page_bytes_(only || !ordered ? page_bytes_min : page_bytes_max) {
         static_assert(kvilt::detail::Cursor<ClusterScan>);
     }
-    ClusterScan(ClusterScan&&) noexcept = default; // no copies: present_ would point into the original
+    ClusterScan(ClusterScan&&) noexcept = default; // not copyable: present_ would point into the original
     ClusterScan& operator=(ClusterScan&&) noexcept = default;
 
     Bytes key() const noexcept { return present_->page.pairs[present_->at].first; }
     Bytes value() const noexcept { return C::total_order ? loaded() : Bytes(value_); }
     const Result<void>& status() const noexcept { return status_; }
 
-    // Call it before the first step. Then a key with siblings is no error, and read_siblings() replaces value().
+    // Call before the first step. Keys with siblings are then not an error, and read_siblings() replaces value().
     void keep_siblings() noexcept { keeps_siblings_ = true; }
 
     // Calls use(Bytes) with each value of the current key, and returns its context.
@@ -107,9 +107,9 @@ private:
         return true;
     }
 
-    // A page also has keys beyond the range, the rows of other collections, and the catalogue. Their siblings must
-    // neither fail the scan nor reach the user's merge function. So if there can be siblings, a page holds whole cells,
-    // which become values only when the scan arrives at them.
+    // A page can include keys beyond the range, rows of other collections, and the catalogue. Their siblings must
+    // neither fail the scan nor reach the user's merge function. If siblings are possible, a page therefore holds whole
+    // cells, which are reduced to values only when the scan reaches them.
     Result<std::optional<std::string>> to_load(const Cell& cell) const {
         if (C::total_order && !keeps_siblings_) return value_of<C>(cell);
         std::optional<std::string> whole;
@@ -135,7 +135,7 @@ private:
         return any;
     }
 
-    // Loads pages until the cursor has a pair or its shards end. Returns false after an error.
+    // Loads pages until the cursor has an entry or runs out of shards. Returns false after an error.
     bool load(PageCursor& cursor) {
         while (cursor.at == cursor.page.pairs.size() && cursor.from) {
             auto page = load_page(cursor);
@@ -165,7 +165,7 @@ private:
             const std::optional<ShardId> after = ordered ? shard_after(cursor.shard) : std::nullopt;
             pass.end();
             auto page = operation.page([this](const Cell& cell) { return to_load(cell); });
-            if (after && page && !page->next) { // go on with the next shard
+            if (after && page && !page->next) { // continue with the next shard
                 passed_ = after;
                 page->next = *cursor.from;
             }
@@ -173,11 +173,10 @@ private:
         }
     }
 
-    // ---- shards in the order of their keys
+    // ---- shards in key order
     //
-    // They may be split between two pages. Then the shard that begins with a certain key keeps its number, so these
-    // numbers say how far the scan has come: forwards the next shard to read, and in reverse the last one that was
-    // read.
+    // A shard may be split between two pages, but the shard that starts at a given key keeps its id. The scan therefore
+    // tracks its progress by shard id: the next shard to read or, in reverse, the last one read.
 
     // Chooses the shard of the next page. Returns false if there is none.
     bool find_shard(PageCursor& cursor) const {
@@ -196,7 +195,7 @@ private:
         return place + 1 == placement.shards() ? std::nullopt : std::optional(placement.shard_at(place + 1));
     }
 
-    // Leaves out the rows of maps and tables, and lets the next page begin behind them.
+    // Removes the rows of maps and tables from the page, and makes the next page start after them.
     void hide_rows(PageCursor& cursor) const {
         std::erase_if(cursor.page.pairs, [](const auto& pair) { return is_row_key(pair.first); });
         if (!cursor.from) return;

@@ -1,4 +1,4 @@
-// Counts the calls that are inside a node, so that closing the node can wait for them.
+// Counts the calls in flight in a node, so that closing the node can wait for them.
 #pragma once
 
 #include <kvilt/core/storage/epoch.hpp>
@@ -10,7 +10,7 @@
 
 namespace kvilt::cluster {
 
-// Calls usually leave within microseconds, but one that waits for a slow disk must not cost a busy CPU.
+// Calls usually finish within microseconds, but waiting for one that is blocked on a slow disk must not spin.
 inline void pause_between_polls(unsigned& polls) {
     if (polls < 1'000)
         ++polls, std::this_thread::yield();
@@ -18,8 +18,8 @@ inline void pause_between_polls(unsigned& polls) {
         std::this_thread::sleep_for(std::chrono::microseconds(200));
 }
 
-// Closed at first. open() and close() are for one thread at a time, and must not be called from inside. A thread may be
-// inside more than once.
+// Starts out closed. open() and close() need external synchronization, and must not be called while holding a
+// CallGuard. Guards may be nested.
 template <ThreadsTag Threads>
 class InFlightCalls {
     // With a single thread there is nothing to wait for.
@@ -49,7 +49,7 @@ public:
     void open() noexcept { closed_.store(false, std::memory_order_release); }
     bool is_open() const noexcept { return !closed_.load(std::memory_order_acquire); }
 
-    // Refuses new calls, and returns when no call is inside.
+    // Rejects new calls, and waits for those in flight.
     void close() noexcept {
         closed_.store(true);
         if constexpr (Threads::many)
@@ -57,8 +57,8 @@ public:
     }
 
 private:
-    // We publish our pin before we read `closed_`, and close() sets `closed_` before it scans the pins. So at least one
-    // side sees the other. Each thread has a pin of its own, so that calls do not contend for a cache line.
+    // A caller publishes its pin before reading `closed_`, and close() sets `closed_` before scanning the pins, so at
+    // least one side sees the other. Each thread has its own pin, so calls do not contend for a cache line.
     typename Pins::Slot* enter() {
         auto& pin = pins_.enter(entered_);
         if (!closed_.load()) [[likely]]

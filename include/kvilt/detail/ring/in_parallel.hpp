@@ -1,4 +1,4 @@
-// Opens and closes the nodes of a ring at the same time, because each of them waits for its device.
+// Opens and closes the nodes of a ring in parallel, since each of them waits for its device.
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -15,13 +15,13 @@
 
 namespace kvilt::cluster {
 
-// Calls act(number) for each number below `count`, and returns the results in this order.
-// The calls must not depend on each other. Threads of the executor help the calling thread, and have ended when the
-// function returns. So it may be used under threads::One, too. Where no thread can be had, as in most tests, the
-// calling thread makes all calls one after the other.
+// Calls act(number) for each number in [0, count), and returns the results in that order. The calls must be
+// independent. Executor threads help the calling thread and are joined before the function returns, so it is also
+// usable under threads::One. If no threads are available, as in most tests, the calling thread makes all calls
+// sequentially.
 inline std::vector<Result<void>> in_parallel(Executor* executor, std::size_t count,
                                              kvilt::detail::FunctionRef<Result<void>(std::size_t)> act) {
-    constexpr std::size_t threads_max = 16; // more hardly help one device
+    constexpr std::size_t threads_max = 16; // more threads barely help on one device
     std::vector<std::optional<Result<void>>> done(count);
     std::atomic<std::size_t> next{0};
     const auto work = [&] {
@@ -35,12 +35,12 @@ inline std::vector<Result<void>> in_parallel(Executor* executor, std::size_t cou
                 helpers.back()->wake();
             }
         }
-        KVILT_CATCH(...) { // the system has no thread or no memory left: fewer must do
+        KVILT_CATCH(...) { // out of threads or memory: continue with fewer helpers
         }
         work();
     } // waits for the helpers
     std::vector<Result<void>> results;
-    for (std::size_t number = 0; number < count; ++number) // a helper may have met an exception, which is thrown here
+    for (std::size_t number = 0; number < count; ++number) // a call that threw in a helper is repeated, and throws here
         results.push_back(done[number] ? std::move(*done[number]) : act(number));
     return results;
 }

@@ -1,8 +1,8 @@
-// Binds the contexts that a ring hands to its clients to their keys.
+// Binds the causal contexts that a ring returns to clients to their keys.
 //
-// A policy's context names writes by counters that other keys use too. So with the context of another key, a write
-// would replace values that nobody has read. Clients therefore get `policy's context | u64 checksum of it and the key`.
-// The checksum is removed before the write is coordinated: it is in no message and in no file.
+// A policy's context identifies writes by counters that other keys also use, so a write with another key's context
+// would replace values that nobody has read. Clients therefore receive `policy context | u64 checksum of context and
+// key`. The checksum is stripped before the write is coordinated, and appears in no message or file.
 // docs/formats/stamps.md
 #pragma once
 
@@ -16,7 +16,7 @@
 
 namespace kvilt::cluster {
 
-// Whether the context of a write comes from a read.
+// Whether writes use a context obtained from a read.
 template <class C>
 inline constexpr bool has_contexts = C::needs_current_value || !C::total_order;
 

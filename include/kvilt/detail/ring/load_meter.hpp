@@ -1,4 +1,4 @@
-// Measures which shards and keys of a ring get the most requests, from one request in 64.
+// Measures which shards and keys of a ring get the most requests, by sampling one request in 64.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -18,9 +18,9 @@
 
 namespace kvilt::cluster {
 
-// Finds the keys that make up a large part of a stream, in constant memory and without allocations: a new key takes the
-// place of the rarest one, and its count. So a key with a share above 1 / `keys` is always there, and no count is too
-// low.
+// The Space-Saving algorithm: finds the heavy hitters of a stream in constant memory, without allocating. A new key
+// replaces the least frequent key and inherits its count. A key whose share exceeds 1 / `keys` is therefore always
+// tracked, and no count is an underestimate.
 // Metwally, Agrawal and El Abbadi, Efficient computation of frequent and top-k elements in data streams, 2005.
 class FrequentKeys {
 public:
@@ -40,7 +40,7 @@ public:
         if (++total_ == halved_at) halve();
     }
 
-    // Only keys that certainly have their share, the most frequent first.
+    // Returns only keys whose share is guaranteed, most frequent first.
     std::vector<HotKey> list() const {
         std::vector<HotKey> found;
         for (std::size_t at = 0; at < keys; ++at) {
@@ -56,7 +56,7 @@ private:
     static constexpr std::size_t keys = 64;
     static constexpr std::size_t name_bytes_max = 64;
     static constexpr double share_min = 0.01;
-    static constexpr std::uint32_t halved_at = 16'384; // so that old requests lose their weight
+    static constexpr std::uint32_t halved_at = 16'384; // exponential decay of old requests
 
     struct Name {
         std::size_t bytes = 0;
@@ -72,16 +72,17 @@ private:
     std::uint32_t total_ = 0;
     std::array<std::uint64_t, keys> hashes_{};
     std::array<std::uint32_t, keys> counts_{};
-    std::array<std::uint32_t, keys> overcounted_{}; // part of the count that belongs to former keys
+    std::array<std::uint32_t, keys> overcounted_{}; // the part of the count inherited from evicted keys
     std::array<Name, keys> names_{};
 };
 
-// Costs one test of a flag for each request until load() is called. Thread-safe under threads::Many. A request that
-// finds the meter busy is not counted.
+// Until load() is first called, costs one flag test per request. Thread-safe under threads::Many. A request that finds
+// the meter locked is not counted.
 template <ThreadsTag Threads>
 class LoadMeter {
 public:
-    // `operation` is the request's number. A request may take several numbers, so we mix them before we choose.
+    // `operation` is the request's operation number. A request may consume several numbers, so they are hashed before
+    // sampling.
     [[gnu::always_inline]] void count(std::uint64_t operation, ShardId shard, Bytes key,
                                       std::size_t value_bytes) noexcept {
         if (measures_.load(std::memory_order_relaxed) &&
@@ -89,8 +90,7 @@ public:
             add(shard, key, value_bytes);
     }
 
-    // From now on the meter also remembers the latest keys that it has counted, or the parts of them that decide which
-    // shard has them.
+    // Makes the meter also remember the most recently sampled keys, or the parts of them that determine their shard.
     void keep_keys() {
         const std::lock_guard lock(mutex_);
         recent_keys_.resize(kept_keys);
@@ -102,7 +102,7 @@ public:
         return keys;
     }
 
-    // Begins to measure at the first call.
+    // The first call starts the measurement.
     RingLoad load(std::size_t shards) {
         const std::lock_guard lock(mutex_);
         shards_.resize(shards);
@@ -113,13 +113,13 @@ public:
 private:
     static constexpr unsigned counted_one_in = 64;
     static constexpr std::size_t kept_keys = 1'024;
-    static constexpr std::size_t kept_bytes_max = 64; // of each: the beginning of a key divides a shard as well
+    static constexpr std::size_t kept_bytes_max = 64; // per key: a prefix is an equally good split point
 
     [[gnu::noinline]] void add(ShardId shard, Bytes key, std::size_t value_bytes) noexcept {
         const std::unique_lock lock(mutex_, std::try_to_lock);
         if (!lock) return;
         KVILT_TRY_BLOCK { add_locked(shard, key, value_bytes); }
-        KVILT_CATCH(...) {} // without memory the request is not counted
+        KVILT_CATCH(...) {} // out of memory: the request is not counted
     }
     void add_locked(ShardId shard, Bytes key, std::size_t value_bytes) {
         if (shard >= shards_.size()) shards_.resize(shard + 1); // after a split
@@ -128,7 +128,7 @@ private:
         keys_.add(key);
         if (!recent_keys_.empty()) keep(placed_part(key));
     }
-    // The rows of a partition key must stay together, so its beginning would be of no use.
+    // The rows of a partition key must stay together, so a truncated one would be useless as a split point.
     void keep(Bytes placed) {
         if (is_row_key(placed) && placed.size() > kept_bytes_max) return;
         recent_keys_[kept_at_].assign(placed.substr(0, kept_bytes_max));
@@ -140,7 +140,7 @@ private:
     std::vector<ShardLoad> shards_{};
     FrequentKeys keys_{};
     std::vector<std::string> recent_keys_{};
-    std::size_t kept_at_ = 0; // in recent_keys_: the next one to be replaced
+    std::size_t kept_at_ = 0; // next slot of recent_keys_ to overwrite
 };
 
 } // namespace kvilt::cluster

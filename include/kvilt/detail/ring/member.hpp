@@ -1,4 +1,4 @@
-// One node of a ring: its engine, the handler of requests, and the coordinator of its own operations.
+// One node of a ring: its engine, its request handler, and the coordinator for its own operations.
 #pragma once
 
 #include <kvilt/detail/ring/leader/follower_repair.hpp>
@@ -23,7 +23,7 @@
 
 namespace kvilt::cluster {
 
-// All types of a ring, chosen by its policies.
+// The component types of a ring, selected by its policies.
 template <class P_, PartitionPolicy Partition_, ReplicationPolicy Replication_>
 struct RingParts {
     using P = P_;
@@ -51,8 +51,8 @@ struct RingParts {
     static constexpr bool has_member_table = Coordinator::has_member_table;
 };
 
-// What a node is given when it opens. All of it must outlive the node. The node changes the placement when the members
-// of the ring change: nodes of one process may share it if they handle no requests meanwhile.
+// The dependencies of a node, which must all outlive it. The node modifies the placement when the membership changes;
+// nodes in one process may share it if they handle no requests during the change.
 template <class Ring>
 struct RingContext {
     typename Ring::Placement& placement;
@@ -61,7 +61,7 @@ struct RingContext {
     typename Ring::Replication::Options replication{};
     typename Ring::Conflict::Options conflict{};
     const FailureDetector* failure_detector = nullptr;
-    typename Ring::StampClock* shared_clock = nullptr; // one clock for all nodes of a process; null if each has its own
+    typename Ring::StampClock* shared_clock = nullptr; // shared by all nodes of a process; null if each has its own
     ElectionLocks<typename Ring::Threads>* election_locks = nullptr;
     LagObserver* lag_observer = nullptr;
     const TtlState<typename Ring::Threads>* ttl_state = nullptr; // null if no value ever has a TTL
@@ -83,7 +83,7 @@ public:
         KVILT_TRY(member->metadata_.make_durable());
         return member;
     }
-    // The same, but the caller must call metadata().make_durable() before other nodes can reach this one.
+    // Like open(), but the caller must call metadata().make_durable() before other nodes can reach this one.
     static Result<std::unique_ptr<Member>> prepare(NodeId self, std::unique_ptr<Engine> engine,
                                                    const RingContext<Ring>& context) {
         auto member = std::unique_ptr<Member>(new Member(self, std::move(engine), context));
@@ -93,8 +93,8 @@ public:
 
     void receive(const Message& request, ReplySink& sink) { request_handler_.handle(request, sink); }
 
-    // A node that has lost its disk must refuse requests from before the fences that it knows of, and must not make
-    // stamps that are earlier than what was purged: see FenceOperation.
+    // A node that has lost its disk must reject requests that predate the fences it knows of, and must not issue stamps
+    // older than purged tombstones: see FenceOperation.
     Result<void> enter_fence_epoch(std::uint64_t fence_epoch) {
         KVILT_TRY(metadata_.reserve_time(coordinator_.stamp().time, 0));
         KVILT_TRY(metadata_.set_fence_epoch(fence_epoch));
@@ -102,8 +102,8 @@ public:
         return {};
     }
 
-    // Closes the node orderly; nothing may be called afterwards. If there is no room to record that, the next run gets
-    // a new incarnation and computes its digests again, but no data is lost.
+    // Closes the node cleanly; no other call may follow. If there is no space to record the clean close, the next run
+    // gets a new incarnation and recomputes its digests, but no data is lost.
     Result<void> close() {
         (void)record_close();
         return engine_->close();
@@ -131,7 +131,7 @@ public:
         return {coordinator_, replica_store_, comparer_, std::vector<RepairLeg>{std::move(leg)}, 0};
     }
     // Fetches everything that this node lacks from the leaders, before other nodes can reach it. The nodes in `lost`
-    // have lost their disks, too. With `moves_version` it fetches only the shards that are moving to this node.
+    // have also lost their disks. With `moves_version`, fetches only the shards that are moving to this node.
     typename Ring::RepairFollowers gather(std::vector<NodeId> lost = {}, std::uint64_t moves_version = 0)
         requires(Ring::has_leader)
     {
@@ -145,9 +145,9 @@ public:
     }
     typename Ring::DeliverHints deliver_hints_to(NodeId peer) { return {coordinator_, hints_, peer}; }
 
-    // ---- shards that move: see MemberTableOperation
+    // ---- shard moves: see MemberTableOperation
 
-    // Whether this node still lacks data of shards that it has taken over.
+    // Returns whether this node still lacks data of shards that it has taken over.
     bool receives_shards() const noexcept
         requires Ring::has_member_table
     {
@@ -158,9 +158,9 @@ public:
     {
         return members_.received_moves().size();
     }
-    // Takes the data of each shard from the node that gives it up. If that is dead, it takes them from all replicas. So
-    // it does if the policy needs the present cell: this node may have had the shard before, and would replace writes
-    // of its own that the other node lacks.
+    // Fetches each incoming shard from the source of its move. Fetches from all replicas if the source is dead, and
+    // also if the conflict policy needs the current cell: this node may have held the shard before, and would otherwise
+    // replace its own earlier writes that the source lacks.
     ReceiveShards receive_shards()
         requires(!Ring::has_leader)
     {
@@ -178,20 +178,20 @@ public:
         for (auto& [peer, of_peer] : shards) legs.push_back({peer.first, std::move(of_peer), peer.second});
         return {coordinator_, replica_store_, comparer_, std::move(legs), members_.moves_version()};
     }
-    // With leaders it takes them from the leader that a majority confirms without this node. Only if too few replicas
-    // are left, fewer are enough.
+    // With leaders, fetches the shards from a leader confirmed by a majority that excludes this node. A smaller quorum
+    // suffices only if too few replicas are left.
     ReceiveShards receive_shards()
         requires(Ring::has_leader && Ring::has_member_table)
     {
         return gather({}, members_.moves_version());
     }
-    // Call it when receive_shards() has succeeded. If other shards are moving by now, it does nothing.
+    // Call after receive_shards() has succeeded. Does nothing if other moves have started since.
     Result<void> finish_receiving(const ReceiveShards& received)
         requires Ring::has_member_table
     {
         return members_.finish_receiving(received.moves_version());
     }
-    // Whether this node has recorded the present table of members. If not, it refuses all requests.
+    // Returns whether this node has recorded the current member table. If not, it rejects all requests.
     bool knows_members() const noexcept { return members_.version() == coordinator_.placement().placement_version(); }
     // See NodeMembers::catch_up.
     Result<void> catch_up_with_members()
@@ -202,7 +202,7 @@ public:
         coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         return {};
     }
-    // Erases what this node has of shards that have moved away.
+    // Erases this node's data of shards that have moved away.
     Result<void> erase_given_up()
         requires Ring::has_member_table
     {
@@ -212,8 +212,8 @@ public:
 private:
     using Members = typename Ring::RequestHandler::Members;
 
-    // The parts after `records_read_` take the incarnation and the time from those records. Constructing them has no
-    // effects, so it does not matter if the records could not be read: begin() reports that.
+    // The members declared after `records_read_` take the incarnation and the time from those records. Their
+    // constructors have no side effects, so a failure to read the records is harmless here; begin() reports it.
     Member(NodeId self, std::unique_ptr<Engine> engine, const RingContext<Ring>& context)
         : engine_(std::move(engine)), metadata_(*engine_),
           hints_(*engine_, metadata_, hint_bytes_max(context.replication)),
@@ -253,7 +253,7 @@ private:
         replica_store_.follow(context.placement.splits());
         if (metadata_.closed_cleanly()) {
             KVILT_TRY_ASSIGN(digests, metadata_.read_text("digests"));
-            (void)replica_store_.tree().read(digests); // if it fails, the digests are computed again
+            (void)replica_store_.tree().read(digests); // on failure, the digests are recomputed
         }
         if constexpr (Ring::has_member_table) {
             KVILT_TRY(members_.open(coordinator_.wall_us()));

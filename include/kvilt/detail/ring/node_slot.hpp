@@ -1,4 +1,4 @@
-// The slot of a node in its ring: messages for the node arrive here, whether it is running or down.
+// A node's network endpoint in its ring. Messages for the node arrive here, whether it is running or down.
 #pragma once
 
 #include <kvilt/detail/core/function_ref.hpp>
@@ -32,7 +32,7 @@ public:
     void open() noexcept { in_flight_.open(); }
     void close() noexcept { in_flight_.close(); }
 
-    // For any thread.
+    // Thread-safe.
     NodeRecord record() const {
         const std::lock_guard lock(record_mutex_);
         count_missed_writes();
@@ -43,9 +43,9 @@ public:
         count_missed_writes();
         change(record_);
     }
-    // How long a node that is down has been down.
+    // Returns how long the node has been down. Meaningful only while it is down.
     std::uint64_t down_us() const {
-        const std::uint64_t since_us = record().down_since_us; // before the clock, which another thread may read now
+        const std::uint64_t since_us = record().down_since_us; // first, since another thread may store a later time
         return to_us(clock_.monotonic_time()) - since_us;
     }
     void set_directory(const std::string& directory) {
@@ -56,7 +56,7 @@ public:
         change_record([&](NodeRecord& record) { record.down_reason = why; });
     }
 
-    // While a thread has a CallGuard that is true, it may use member().
+    // A thread may use member() while it holds a CallGuard that converts to true.
     InFlightCalls<Threads>& in_flight() noexcept { return in_flight_; }
 
     bool is_running() const noexcept { return in_flight_.is_open(); }
@@ -68,13 +68,14 @@ public:
         if (!is_running()) return Liveness::dead;
         return isolated() != nullptr && isolated()->is_suspect() ? Liveness::suspect : Liveness::alive;
     }
-    // Whether a call into the running node would probably wait for long, or fail because its disk has been fenced.
+    // Returns whether a call into the running node would probably block for a long time, or fail because its disk has
+    // been fenced.
     bool is_congested() const {
         if constexpr (Threads::many)
             return isolated_ != nullptr && (isolated_->is_congested() || isolated_->is_fenced());
         return false;
     }
-    // Whether the node lacks writes that its queue has dropped, and has not been compared with the others since.
+    // Returns whether the node's queue has dropped writes that anti-entropy has not repaired yet.
     bool lacks_dropped_writes() const {
         if (isolated() == nullptr) return false;
         const NodeRecord now = record();
@@ -84,7 +85,7 @@ public:
 protected:
     void set_isolated(IsolatedNode& isolated) noexcept { isolated_ = &isolated; }
 
-    // Begins the record of a new run. An empty `directory` keeps the recorded one.
+    // Resets the record for a new run. An empty `directory` keeps the recorded one.
     void record_start(bool is_first_run, bool lost_nothing, const std::string& directory) {
         change_record([&](NodeRecord& record) {
             const bool in_doubt = !is_first_run && (record.runs != 0 || !lost_nothing);
@@ -116,8 +117,8 @@ private:
     mutable std::uint64_t counted_misses_ = 0;
 };
 
-// A node that is down answers no message. Messages may come from any thread; nodes are attached and detached by one
-// thread at a time.
+// A node that is down does not answer. Messages may arrive from any thread, but attach() and detach() need external
+// synchronization.
 template <class Ring>
 class NodeSlot final : public NodeSlotBase<typename Ring::Threads> {
 public:
@@ -144,7 +145,7 @@ public:
         if (const CallGuard guard(this->in_flight()); guard) member_->receive(request, sink);
     }
 
-    // Puts a running node into the slot. Others can reach it at once, or after open().
+    // Installs a running node. It becomes reachable immediately if `opens` is set, and otherwise after open().
     void attach(std::unique_ptr<Member<Ring>> member, bool opens = true) {
         member_ = std::move(member);
         std::string directory;
@@ -158,7 +159,7 @@ public:
         if (opens) this->open();
     }
 
-    // Closes the slot, waits for the calls inside the node, and returns the node; null if it was down.
+    // Closes the slot, waits for calls in flight, and returns the node, or null if it was down.
     std::unique_ptr<Member<Ring>> detach() {
         if constexpr (isolates_disks<Ring>)
             if (isolation_) isolation_->discard();

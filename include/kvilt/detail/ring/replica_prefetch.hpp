@@ -1,4 +1,4 @@
-// Prefetches a key in all replicas at the same time, so that nodes in one process share the wait for memory.
+// Prefetches a key in all replicas at once, so that the cache misses of in-process nodes overlap.
 #pragma once
 
 #include <kvilt/detail/engine/read/prefetch_lookup.hpp>
@@ -11,7 +11,7 @@
 
 namespace kvilt::cluster {
 
-// The lookup in one replica. The node cannot be closed while it exists.
+// The lookup in one replica. The node cannot be closed while this object exists.
 template <class P>
 class ReplicaPrefetch {
 public:

@@ -1,4 +1,4 @@
-// Lets requests wait while a fence runs or a shard arrives at another node, so that none of them fails for that reason.
+// Holds requests back during a fence or a shard move, so that they wait instead of failing.
 #pragma once
 
 #include <kvilt/core/storage/epoch.hpp>
@@ -14,7 +14,8 @@
 
 namespace kvilt::cluster {
 
-// A request gives its pass back at its quorum, while some of its messages may still be queued. The observer ends those.
+// A request releases its pass at its quorum, while some of its messages may still be queued. The observer drains or
+// discards them.
 class GateObserver {
 public:
     virtual void before_closing() = 0;
@@ -25,9 +26,9 @@ protected:
     ~GateObserver() = default;
 };
 
-// Requests have a pass while they ask nodes. The gate closes for fences and while the members change. Then no request
-// is under way, and new ones wait. Thread-safe. `can_close` is false for a ring that has neither fences nor member
-// changes.
+// A reader-writer gate. Requests hold a Pass while they contact nodes. The gate closes for fences and membership
+// changes; while it is closed, no request is in flight and new ones wait. Thread-safe. `can_close` is false for a ring
+// that has neither fences nor membership changes.
 template <ThreadsTag Threads, bool can_close>
 class RequestGate {
     using Pins = kvilt::detail::ShortPins<Threads>;
@@ -35,7 +36,7 @@ class RequestGate {
 public:
     void set_observer(GateObserver& observer) noexcept { observer_ = &observer; }
 
-    // A thread may have several: if it is inside already, it does not wait.
+    // Reentrant: a thread that already holds a pass does not wait.
     class [[nodiscard]] Pass {
     public:
         explicit Pass(RequestGate& gate) : pin_(&gate.enter()) {}
@@ -43,7 +44,7 @@ public:
         Pass& operator=(const Pass&) = delete;
         ~Pass() { end(); }
 
-        // Gives the pass back early.
+        // Releases the pass early.
         void end() noexcept {
             if (pin_ != nullptr) Pins::leave(*std::exchange(pin_, nullptr));
         }
@@ -52,7 +53,7 @@ public:
         typename Pins::Slot* pin_;
     };
 
-    // While it exists the gate is closed. A thread with a pass must not create one.
+    // Keeps the gate closed for its lifetime. A thread that holds a pass must not create one.
     class [[nodiscard]] Closed {
     public:
         explicit Closed(RequestGate& gate) : gate_(gate), lock_(gate.closing_) {
@@ -73,7 +74,8 @@ public:
         std::lock_guard<std::mutex> lock_;
     };
 
-    // Exists while nodes receive shards: one at a time. A node refuses to read a shard that it has not received yet.
+    // Marks a period in which nodes receive shards; only one may exist at a time. A node rejects reads of a shard that
+    // it has not received yet.
     class [[nodiscard]] Receiving {
     public:
         explicit Receiving(RequestGate& gate) : gate_(gate) { gate_.receptions_.fetch_add(1); }
@@ -88,13 +90,14 @@ public:
         RequestGate& gate_;
     };
 
-    // Decides whether a request that too few nodes have answered should be repeated, because some may have refused it
-    // only until they have received its shard.
+    // Decides whether to retry a request that missed its quorum, since some nodes may have rejected it only because
+    // they were still receiving its shard.
     class Attempts {
     public:
         explicit Attempts(RequestGate& gate) : gate_(gate) {}
 
-        // Waits for what is being received. Returns false if nothing was received since the last attempt began.
+        // Waits for the transfer in progress, if any. Returns false if there was no transfer since the last attempt
+        // started.
         bool again() {
             const std::uint64_t now = gate_.receptions_.load();
             if (now == seen_) return false;
@@ -111,15 +114,15 @@ public:
 private:
     static constexpr ReclaimEpoch none = ~ReclaimEpoch{0};
 
-    // We publish our pin before we read `closed_`, and Closed sets `closed_` before it scans the pins. So at least one
-    // side sees the other.
+    // A request publishes its pin before reading `closed_`, and Closed sets `closed_` before scanning the pins, so at
+    // least one side sees the other.
     typename Pins::Slot& enter() {
         for (;;) {
             auto& pin = pins_.enter(entered_);
             if (!closed_.load() || pin.depth > 1) [[likely]]
                 return pin;
             Pins::leave(pin);
-            const std::lock_guard lock(closing_); // until the gate is open
+            const std::lock_guard lock(closing_); // blocks until the gate reopens
         }
     }
 
@@ -128,12 +131,12 @@ private:
     const std::atomic<ReclaimEpoch> entered_{1};
     Pins pins_{};
     std::mutex closing_{};
-    std::atomic<std::uint64_t> receptions_{0}; // how many have begun and ended: odd while nodes receive shards
+    std::atomic<std::uint64_t> receptions_{0}; // counts starts and ends: odd while nodes receive shards
 };
 
-// A gate that never closes has nothing to wait for. Neither has one with a single thread, because no other request can
-// be under way; a debug build checks that. Each node keeps its own check, because helper threads open, sync and close
-// the nodes in parallel.
+// A gate that never closes has nothing to wait for. Neither does a single-threaded one, because no other request can be
+// in flight; debug builds check this. Each node keeps its own check, because helper threads open, sync and close the
+// nodes in parallel.
 template <ThreadsTag Threads, bool can_close>
     requires(!Threads::many || !can_close)
 class RequestGate<Threads, can_close> {
@@ -151,7 +154,7 @@ public:
     };
     struct Closed {
         explicit Closed(RequestGate&) noexcept {}
-        ~Closed() {} // as a guard: it is not unused
+        ~Closed() {} // non-trivial, to avoid unused-variable warnings
     };
     struct Receiving {
         explicit Receiving(RequestGate&) noexcept {}

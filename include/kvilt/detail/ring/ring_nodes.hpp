@@ -22,13 +22,13 @@ inline constexpr bool shards_can_split = Ring::Coordinator::shards_can_split;
 template <class Ring>
 inline constexpr bool members_can_change = Ring::Coordinator::members_can_change;
 
-// Whether a ring may be opened with another number of replicas than before.
+// Whether the ring can be reopened with another replication factor.
 template <class Ring>
 inline constexpr bool copies_can_change =
     !Ring::has_leader && members_can_change<Ring> && Ring::P::on_disk && Ring::Placement::copies_can_change;
 
-// Thread-safe under threads::Many. Where nodes can join, other threads must have a pass of the gate while they use the
-// placement, and when they look for a slot.
+// Thread-safe under threads::Many. If nodes can join, other threads must hold a gate pass while they use the placement
+// or look up a slot.
 template <class Ring>
 class RingNodes final : public FailureDetector, LagObserver, GateObserver {
 public:
@@ -43,8 +43,8 @@ public:
         grow(placement_.nodes());
     }
 
-    // The store's own coordinator has the number after those of the first nodes. No node ever gets it, because stamps
-    // contain it.
+    // The store's own coordinator takes the number after the initial nodes. It is never given to a node, because it
+    // appears in stamps.
     NodeId front() const noexcept { return front_; }
     Placement& placement() noexcept { return placement_; }
     const Placement& placement() const noexcept { return placement_; }
@@ -84,7 +84,7 @@ public:
     NodeDisks& disks() const noexcept { return *isolation_->disks; }
     const replication::SlowDiskOptions& slow_disk_options() const noexcept { return isolation_->options; }
 
-    // Runs the operation behind a client's call. The caller must have a pass of the gate.
+    // Runs the operation behind a client's call. The caller must hold a gate pass.
     template <class Op>
     [[gnu::always_inline]] const Result<void>& run(Op& operation, [[maybe_unused]] ClientRequest::Kind kind) const {
         if constexpr (isolates_disks<Ring>)
@@ -130,7 +130,7 @@ public:
         return first;
     }
 
-    // Makes slots for all numbers below `count`. Call it before any request, or while the gate is closed.
+    // Creates slots for all numbers below `count`. Call before the first request, or while the gate is closed.
     void grow(std::size_t count) {
         std::unique_lock<std::mutex> paused;
         if (supervisor() != nullptr) paused = supervisor()->pause();
