@@ -68,7 +68,7 @@ enum class MessageKind : std::uint8_t {
     request_vote,
     /// Tells the receiver that it has won a majority of the votes and is now the leader.
     begin_term,
-    /// Replicates `cell` to a follower. `context` holds the preceding log position and the write's own position.
+    /// Replicates `cell` to a follower. `context` holds the preceding log position; the cell's stamp holds its own.
     append_write,
     /// Fetches from the leader the data that a follower is missing. `context` is the follower's status. To request a
     /// specific page of the data, `payload` gives the start of that page; otherwise it is empty. The reply carries the
