@@ -20,9 +20,9 @@ template <class Change>
 sim::RingNetwork::Tamper changed_tables(Change change) {
     return [change](sim::OwnedMessage& sent) mutable {
         if (sent.message().kind != MessageKind::adopt_members) return Fate::send;
-        MemberTable table = *MemberTable::read(sent.message().payload);
+        MemberTable table = *MemberTable::decode(sent.message().payload);
         change(table, sent.message().to);
-        sent.set_payload(table.text());
+        sent.set_payload(table.encode());
         return Fate::send;
     };
 }

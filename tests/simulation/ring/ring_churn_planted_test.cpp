@@ -124,7 +124,7 @@ TEST_CASE("planted bug: a batch of moves starts before the previous batch ends")
         options.tamper = [moves_version = std::uint64_t{0}, asked = std::uint64_t{0}](sim::OwnedMessage& sent) mutable {
             Message& message = sent.message();
             if (message.kind == MessageKind::adopt_members)
-                moves_version = MemberTable::read(message.payload)->moves_version;
+                moves_version = MemberTable::decode(message.payload)->moves_version;
             if (message.kind == MessageKind::read_members) asked = message.operation;
             if (message.kind == MessageKind::reply && message.operation == asked && !message.error)
                 message.received_version = moves_version;
@@ -193,7 +193,7 @@ TEST_CASE("planted bug: a tombstone purge overlooks a move") {
         options.tamper = [receives = std::vector<NodeId>()](sim::OwnedMessage& sent) mutable {
             Message& message = sent.message();
             if (message.kind == MessageKind::adopt_members) {
-                MemberTable table = *MemberTable::read(message.payload);
+                MemberTable table = *MemberTable::decode(message.payload);
                 receives.clear();
                 bool takes_part = false;
                 for (const cluster::ShardMove& move : table.moves) {
@@ -202,7 +202,7 @@ TEST_CASE("planted bug: a tombstone purge overlooks a move") {
                 }
                 if (takes_part) return Fate::send;
                 table.moves.clear(); // so this node may purge
-                sent.set_payload(table.text());
+                sent.set_payload(table.encode());
             }
             const bool unasked = message.kind == MessageKind::confirm_tombstones &&
                                  std::find(receives.begin(), receives.end(), message.to) != receives.end();

@@ -81,9 +81,9 @@ TEST_CASE("planted bug: a node splits a shard at a different key") {
     expect_bug_found([](Options& options) {
         options.tamper = [](sim::OwnedMessage& sent) {
             if (sent.message().kind != MessageKind::adopt_members || sent.message().to != NodeId{2}) return Fate::send;
-            auto table = *cluster::MemberTable::read(sent.message().payload);
+            auto table = *cluster::MemberTable::decode(sent.message().payload);
             for (cluster::ShardSplit& split : table.splits) split.key.push_back('~');
-            sent.set_payload(table.text());
+            sent.set_payload(table.encode());
             return Fate::send;
         };
     });

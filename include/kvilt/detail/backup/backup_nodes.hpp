@@ -63,7 +63,7 @@ public:
         if (table.version == 0) return;
         for (MemberTable::Member& member : table.members) member.spec.directory.clear();
         places_.members_name = MembersFile::name_of(table);
-        places_.members = MembersFile::text_of(table);
+        places_.members = MembersFile::encode(table);
     }
 
     const std::vector<Engine*>& engines() const noexcept { return engines_; }
@@ -97,7 +97,7 @@ missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::P
     for (const auto* const backup : backups) {
         std::optional<MemberTable>& table = tables.emplace_back();
         for (const engine::BackupFile& file : backup->list.files) {
-            if (!MembersFile::is_its_name(file.path)) continue;
+            if (!MembersFile::matches_file_name(file.path)) continue;
             // Copied, because g++ 12 wrongly warns that a moved table may be uninitialized.
             const auto found = MembersFile(files, backup->directory).read();
             if (!found) return std::unexpected(found.error());

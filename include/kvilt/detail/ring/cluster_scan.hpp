@@ -45,10 +45,10 @@ public:
           page_bytes_(only || !ordered ? page_bytes_min : page_bytes_max) {
         static_assert(kvilt::detail::Cursor<ClusterScan>);
     }
-    ClusterScan(ClusterScan&&) noexcept = default; // not copyable: present_ would point into the original
+    ClusterScan(ClusterScan&&) noexcept = default; // not copyable: current_ would point into the original
     ClusterScan& operator=(ClusterScan&&) noexcept = default;
 
-    Bytes key() const noexcept { return present_->page.pairs[present_->at].first; }
+    Bytes key() const noexcept { return current_->page.pairs[current_->at].first; }
     Bytes value() const noexcept { return C::total_order ? loaded() : Bytes(value_); }
     const Result<void>& status() const noexcept { return status_; }
 
@@ -87,16 +87,16 @@ private:
     }
 
     bool advance(kvilt::detail::Direction) {
-        ++present_->at;
+        ++current_->at;
         return find_entry();
     }
 
     bool find_entry() {
-        present_ = nullptr;
+        current_ = nullptr;
         if (!load_all()) return false;
         for (PageCursor& cursor : cursors_)
-            if (cursor.at < cursor.page.pairs.size() && (present_ == nullptr || before(cursor, *present_)))
-                present_ = &cursor;
+            if (cursor.at < cursor.page.pairs.size() && (current_ == nullptr || before(cursor, *current_)))
+                current_ = &cursor;
         if (!inside()) return false;
         if constexpr (!C::total_order)
             if (!keeps_siblings_) {
@@ -118,7 +118,7 @@ private:
         whole->append(cell.value);
         return whole;
     }
-    Bytes loaded() const noexcept { return present_->page.pairs[present_->at].second; }
+    Bytes loaded() const noexcept { return current_->page.pairs[current_->at].second; }
     Cell loaded_cell() const noexcept {
         coding::Reader whole(loaded());
         const Bytes stamp = whole.length_prefixed();
@@ -224,7 +224,7 @@ private:
     Range pass_{};        // the part of range_ that the current pass covers
     std::vector<PageCursor> cursors_{};
     std::optional<ShardId> passed_{}; // see find_shard()
-    PageCursor* present_ = nullptr;
+    PageCursor* current_ = nullptr;
     Result<void> status_{};
 };
 

@@ -221,7 +221,7 @@ private:
           own_clock_(ClockOf<typename Ring::Conflict>::options(context.conflict)),
           coordinator_(self, metadata_.incarnation(), context.placement, context.network, *context.environment.clock,
                        context.shared_clock != nullptr ? *context.shared_clock : own_clock_, context.replication),
-          replica_store_(*engine_, metadata_, context.placement.first_shards()), comparer_(replica_store_),
+          replica_store_(*engine_, metadata_, context.placement.initial_shards()), comparer_(replica_store_),
           members_(make_members(self, context.placement)),
           request_handler_(metadata_, replica_store_, comparer_, hints_, coordinator_, members_) {}
 
@@ -238,7 +238,7 @@ private:
     }
 
     Result<void> record_close() {
-        if constexpr (P::on_disk) KVILT_TRY(metadata_.write_text("digests", replica_store_.tree().text()));
+        if constexpr (P::on_disk) KVILT_TRY(metadata_.write_text("digests", replica_store_.tree().encode()));
         return metadata_.mark_closed();
     }
 
@@ -253,7 +253,7 @@ private:
         replica_store_.follow(context.placement.splits());
         if (metadata_.closed_cleanly()) {
             KVILT_TRY_ASSIGN(digests, metadata_.read_text("digests"));
-            (void)replica_store_.tree().read(digests); // on failure, the digests are recomputed
+            (void)replica_store_.tree().decode(digests); // on failure, the digests are recomputed
         }
         if constexpr (Ring::has_member_table) {
             KVILT_TRY(members_.open(coordinator_.wall_us()));

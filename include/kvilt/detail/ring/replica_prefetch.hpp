@@ -18,22 +18,22 @@ public:
     template <class Ring>
     void begin(NodeSlot<Ring>& node_slot, Bytes stored_key, engine::LookupPurpose purpose) {
         guard_.emplace(node_slot.in_flight());
-        if (*guard_) way_.emplace(node_slot.member()->engine(), stored_key, purpose);
+        if (*guard_) lookup_.emplace(node_slot.member()->engine(), stored_key, purpose);
     }
-    bool step() { return way_ && way_->step(); }
+    bool step() { return lookup_ && lookup_->step(); }
 
 private:
     std::optional<typename InFlightCalls<typename P::Threads>::CallGuard> guard_{};
-    std::optional<engine::PrefetchLookup<typename P::Storage>> way_{};
+    std::optional<engine::PrefetchLookup<typename P::Storage>> lookup_{};
 };
 
 // `replicas` has at most `max` elements. Only warms the caches.
 template <class Ring, std::size_t max, class Nodes>
 void prefetch_replicas(const Nodes& nodes, std::span<const NodeId> replicas, const StoredKey& stored,
                        engine::LookupPurpose purpose) {
-    std::array<ReplicaPrefetch<typename Ring::P>, max> ways;
-    for (std::size_t n = 0; n < replicas.size(); ++n) ways[n].begin(nodes.slot(replicas[n]), stored, purpose);
-    interleave(std::span<ReplicaPrefetch<typename Ring::P>>(ways));
+    std::array<ReplicaPrefetch<typename Ring::P>, max> lookups;
+    for (std::size_t n = 0; n < replicas.size(); ++n) lookups[n].begin(nodes.slot(replicas[n]), stored, purpose);
+    interleave(std::span<ReplicaPrefetch<typename Ring::P>>(lookups));
 }
 
 } // namespace kvilt::cluster

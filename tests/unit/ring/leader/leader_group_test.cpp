@@ -107,7 +107,7 @@ bool follows(TestReplica& follower, const TestReplica& leader, const TestReplica
 
 MissingWrites missing_writes_of(TestReplica& leader, std::uint64_t term, const GroupStatus& status, std::string& text) {
     REQUIRE(leader->missing_writes(term, status, text).value().done);
-    return MissingWrites::read(text).value();
+    return MissingWrites::decode(text).value();
 }
 
 // Brings a follower to the state of the leader in one step.
@@ -149,7 +149,7 @@ TEST_CASE("the common prefix of two replicas is computed from their terms") {
     other.begin(4, 1);
     CHECK(a.common({2, 9}, other, {4, 3}) == Position{});
     a.truncate({1, 5});
-    CHECK(a.text() == std::string("\1\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0", 16));
+    CHECK(a.encode() == std::string("\1\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0", 16));
 }
 
 TEST_CASE("a vote survives power loss and is cast only once per term") {
@@ -247,7 +247,7 @@ TEST_CASE("writes held only by an old leader are removed or replaced by the new 
     CHECK(old_leader.status().position == Position{1, 2}); // their common prefix
     std::string page;
     REQUIRE(leader->page(2, {}, {}, 1000, page).value().done);
-    const MissingWrites cells = MissingWrites::read(page).value();
+    const MissingWrites cells = MissingWrites::decode(page).value();
     const CatchUpChunk give{.step = CatchUpChunk::Step::page, .replaces = true, .session = 7, .next = cells.next};
     CHECK(old_leader->take(leader.in(2), give, cells.cells).value().done);
     CHECK(!old_leader->take(leader.in(2), give, cells.cells).value().done); // a duplicate
@@ -300,7 +300,7 @@ TEST_CASE("a replica with gaps can become leader and adopts its out-of-order wri
     REQUIRE(incomplete->take(leader.in(1), beginning(status, missing_writes, 5), {}).value().done);
     std::string page;
     REQUIRE(leader->page(1, status.position, {}, 1, page).value().done);
-    const MissingWrites cells = MissingWrites::read(page).value();
+    const MissingWrites cells = MissingWrites::decode(page).value();
     const CatchUpChunk give{.step = CatchUpChunk::Step::page, .session = 5, .next = cells.next};
     REQUIRE(incomplete->take(leader.in(1), give, cells.cells).value().done);
     CHECK(incomplete.status().incomplete);
@@ -316,7 +316,7 @@ TEST_CASE("a replica with gaps can become leader and adopts its out-of-order wri
     REQUIRE(third.status().position == Position{1, 2});
     std::string all;
     REQUIRE(incomplete->page(2, third.status().position, {}, 1000, all).value().done);
-    CHECK(MissingWrites::read(all).value().cells.find("new") != Bytes::npos);
+    CHECK(MissingWrites::decode(all).value().cells.find("new") != Bytes::npos);
     CHECK(!missing_writes_of(incomplete, 2, leader.status(), text).whole); // their histories differ
     CHECK(missing_writes_of(incomplete, 2, leader.status(), text).replaces);
 }

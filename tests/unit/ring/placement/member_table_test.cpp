@@ -46,7 +46,7 @@ std::size_t settle(MemberTable& table) {
     std::size_t moved = 0;
     for (;;) {
         begin_moves(table, 50);
-        REQUIRE(MemberTable::read(table.text()).has_value());
+        REQUIRE(MemberTable::decode(table.encode()).has_value());
         if (table.moves.empty()) return moved;
         moved += table.moves.size();
         end_moves(table);
@@ -57,35 +57,35 @@ std::size_t settle(MemberTable& table) {
 } // namespace
 
 TEST_CASE("the text form of a member table is as documented") {
-    const std::string text = small_table().text();
+    const std::string text = small_table().encode();
     const std::string one("\0\0\0\0\0\0\xf0\x3f", 8), two("\0\0\0\0\0\0\0\x40", 8);
     const std::string expected = std::string("\xac\x02\x07\x02\x04") + '\0' + one + "\x02/a" + std::string(2, '\0') +
                                  '\x01' + two + '\0' + "\x01r\x01s" + '\x04' + one + std::string(3, '\0') + '\0' + one +
                                  std::string(3, '\0') + '\x03' + std::string("\0\x03\x01\0\x01\0", 6) + '\x01' +
                                  std::string("\0\x01\x03", 3) + "\x01\x01\x03key";
     CHECK(text == expected);
-    const auto read = MemberTable::read(text);
+    const auto read = MemberTable::decode(text);
     REQUIRE(read.has_value());
-    CHECK(read->text() == text);
+    CHECK(read->encode() == text);
     CHECK(read->members[1].spec.site == "s");
     CHECK(read->moves == small_table().moves);
     CHECK(read->splits == small_table().splits);
 }
 
 TEST_CASE("a malformed member table is rejected") {
-    const std::string text = small_table().text();
-    for (std::size_t bytes = 0; bytes < text.size(); ++bytes) CHECK(!MemberTable::read(text.substr(0, bytes)));
-    CHECK(!MemberTable::read(text + '\0'));
+    const std::string text = small_table().encode();
+    for (std::size_t bytes = 0; bytes < text.size(); ++bytes) CHECK(!MemberTable::decode(text.substr(0, bytes)));
+    CHECK(!MemberTable::decode(text + '\0'));
     for (std::size_t at = 0; at < text.size(); ++at)
         for (int bit = 0; bit < 8; ++bit) { // it may be another valid table, but must not crash the reader
             std::string flipped = text;
             flipped[at] = static_cast<char>(flipped[at] ^ (1 << bit));
-            if (const auto read = MemberTable::read(flipped)) CHECK(MemberTable::read(read->text()).has_value());
+            if (const auto read = MemberTable::decode(flipped)) CHECK(MemberTable::decode(read->encode()).has_value());
         }
     const auto refused = [](auto change) {
         MemberTable table = small_table();
         change(table);
-        return !MemberTable::read(table.text());
+        return !MemberTable::decode(table.encode());
     };
     CHECK(!refused([](MemberTable&) {}));
     CHECK(refused([](MemberTable& table) { table.version = 0; }));
@@ -157,7 +157,7 @@ TEST_CASE("lowering the replication factor moves nothing and raising it copies e
         const auto change = [&](std::size_t copies) {
             const auto fresh = static_cast<std::uint32_t>(std::max(table.members.size(), nodes + 1));
             REQUIRE(apply({.kind = MemberChange::Kind::copies, .node = {fresh}, .copies = copies}, table));
-            REQUIRE(MemberTable::read(table.text()).has_value());
+            REQUIRE(MemberTable::decode(table.encode()).has_value());
             return settle(table);
         };
         CHECK(change(3) <= 10);
@@ -196,7 +196,7 @@ TEST_CASE("shards that were moving to a dead node return to their sources") {
     const auto before = table.moves;
     REQUIRE(before.size() == 5);
     REQUIRE(apply({.kind = MemberChange::Kind::remove, .node = {3}}, table));
-    REQUIRE(MemberTable::read(table.text()).has_value());
+    REQUIRE(MemberTable::decode(table.encode()).has_value());
     CHECK(load(table, 3) == 0);
     for (std::size_t at = 0; at < 5; ++at)
         CHECK(table.moves[at] == ShardMove{before[at].shard, before[at].to, before[at].from});
@@ -236,7 +236,7 @@ TEST_CASE("two nodes swap shards one at a time and nothing else moves") {
         CHECK(!is_complete(change, table));
         REQUIRE(apply(change, table));
         CHECK(table.moves == std::vector<ShardMove>{move});
-        REQUIRE(MemberTable::read(table.text()).has_value());
+        REQUIRE(MemberTable::decode(table.encode()).has_value());
         end_moves(table);
     }
     CHECK(is_complete(change, table));

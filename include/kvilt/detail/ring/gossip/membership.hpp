@@ -159,34 +159,34 @@ public:
     KVILT_DECL void declare_self(PeerStatus status);
     KVILT_DECL void leave();
 
-    struct Learning {
+    struct MergeContext {
         std::uint64_t now_us;
         GossipRandom& random;
         std::vector<PeerChange>& changes;
     };
 
     // Merges an update. Returns true if it claimed that this node has failed, which this node now refutes.
-    KVILT_DECL bool learn(const PeerUpdate& update, const Learning& at, bool is_news = true);
+    KVILT_DECL bool learn(const PeerUpdate& update, const MergeContext& at, bool is_news = true);
 
     // Like learn(), for an entry of a peer's full member list. The peer may have been partitioned from a node that it
     // lists as dead, so a node that is running in the local view is only suspected and can refute that. An entry that
     // is new only to this node is not gossiped further.
-    KVILT_DECL bool learn_from_list(PeerUpdate update, const Learning& at);
+    KVILT_DECL bool learn_from_list(PeerUpdate update, const MergeContext& at);
 
     // Call when a probe of `node` got no ack.
-    KVILT_DECL void suspect(NodeId node, const Learning& at);
+    KVILT_DECL void suspect(NodeId node, const MergeContext& at);
 
     // Declares nodes dead whose suspicion has timed out.
-    KVILT_DECL void end_suspicions(const Learning& at);
+    KVILT_DECL void expire_suspicions(const MergeContext& at);
     KVILT_DECL std::uint64_t next_suspicion_end_us() const noexcept;
 
     // Extends all timeouts by a period in which the local node could not have received a refutation.
-    KVILT_DECL void prolong_suspicions(std::uint64_t us, std::uint64_t now_us) noexcept;
+    KVILT_DECL void extend_suspicions(std::uint64_t us, std::uint64_t now_us) noexcept;
 
     // ---- peer selection, filtered by wanted(const PeerState&)
 
     template <class Wanted>
-    NodeId next_in_turn(GossipRandom& random, Wanted wanted) {
+    NodeId next_probe_target(GossipRandom& random, Wanted wanted) {
         return order_.next(random, [&](NodeId node) { return wanted(state(node)); });
     }
     template <class Wanted>

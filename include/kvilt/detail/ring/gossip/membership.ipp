@@ -36,7 +36,7 @@ KVILT_DECL void Membership::leave() {
     announce_self();
 }
 
-KVILT_DECL bool Membership::learn(const PeerUpdate& update, const Learning& at, bool is_news) {
+KVILT_DECL bool Membership::learn(const PeerUpdate& update, const MergeContext& at, bool is_news) {
     if (update.node == self_) return refute(update.state);
     const PeerState known = state(update.node);
     if (update.state < known) return false;
@@ -54,17 +54,17 @@ KVILT_DECL bool Membership::learn(const PeerUpdate& update, const Learning& at, 
     return false;
 }
 
-KVILT_DECL bool Membership::learn_from_list(PeerUpdate update, const Learning& at) {
+KVILT_DECL bool Membership::learn_from_list(PeerUpdate update, const MergeContext& at) {
     const PeerState known = state(update.node);
     if (update.state.status == PeerStatus::dead && known.is_running()) update.state.status = PeerStatus::suspect;
     return learn(update, at, known.status != PeerStatus::unknown || update.node == update.by);
 }
 
-KVILT_DECL void Membership::suspect(NodeId node, const Learning& at) {
+KVILT_DECL void Membership::suspect(NodeId node, const MergeContext& at) {
     if (state(node).is_running()) learn({node, {state(node).incarnation, PeerStatus::suspect}, self_}, at);
 }
 
-KVILT_DECL void Membership::end_suspicions(const Learning& at) {
+KVILT_DECL void Membership::expire_suspicions(const MergeContext& at) {
     for (std::size_t n = 0; n < suspicions_.size();) {
         const NodeId node = suspicions_[n].node();
         if (at.now_us < suspicions_[n].end_us(options_, running_))
@@ -80,7 +80,7 @@ KVILT_DECL std::uint64_t Membership::next_suspicion_end_us() const noexcept {
     return next_us;
 }
 
-KVILT_DECL void Membership::prolong_suspicions(std::uint64_t us, std::uint64_t now_us) noexcept {
+KVILT_DECL void Membership::extend_suspicions(std::uint64_t us, std::uint64_t now_us) noexcept {
     for (Suspicion& suspicion : suspicions_) suspicion.prolong(us, now_us);
 }
 

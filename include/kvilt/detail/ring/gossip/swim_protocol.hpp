@@ -86,17 +86,17 @@ private:
     struct Probe {
         NodeId target = no_node; // no_node: no probe is outstanding
         std::uint64_t number = 0;
-        std::uint64_t help_us = 0; // when the indirect probes start
-        bool helped = false;
+        std::uint64_t indirect_us = 0; // when the indirect probes start
+        bool sent_indirect = false;
         std::size_t helpers = 0;
         std::size_t nacks = 0;
 
-        bool needs_help() const noexcept { return target != no_node && !helped; }
+        bool needs_indirect_probe() const noexcept { return target != no_node && !sent_indirect; }
     };
     // An indirect probe on behalf of another node.
     struct Relay {
-        NodeId asker{};
-        std::uint64_t asked_number = 0;
+        NodeId requester{};
+        std::uint64_t requested_number = 0;
         std::uint64_t number = 0;
         std::uint64_t end_us = 0;
     };
@@ -106,7 +106,7 @@ private:
     static bool is_alive(const PeerState& member) noexcept { return member.status == PeerStatus::alive; }
     static bool is_dead(const PeerState& member) noexcept { return member.status == PeerStatus::dead; }
 
-    KVILT_DECL Membership::Learning at(std::uint64_t now_us, SwimOutput& output) noexcept;
+    KVILT_DECL Membership::MergeContext at(std::uint64_t now_us, SwimOutput& output) noexcept;
 
     // Returns the earliest deadline other than the gossip timer.
     KVILT_DECL std::uint64_t next_timer_us() const noexcept;
@@ -115,7 +115,7 @@ private:
 
     KVILT_DECL void begin_probe(std::uint64_t now_us, SwimOutput& output);
 
-    KVILT_DECL void ask_helpers(SwimOutput& output);
+    KVILT_DECL void probe_indirectly(SwimOutput& output);
 
     // Missing nacks from the helpers suggest a local fault, so they worsen the local health score.
     KVILT_DECL void finish_probe(std::uint64_t now_us, SwimOutput& output);
@@ -125,13 +125,13 @@ private:
     KVILT_DECL void accept_ack(const GossipHeader& header, SwimOutput& output);
 
     KVILT_DECL void begin_relay(const GossipHeader& request, std::uint64_t now_us, SwimOutput& output);
-    KVILT_DECL void end_relays(std::uint64_t now_us, SwimOutput& output);
+    KVILT_DECL void expire_relays(std::uint64_t now_us, SwimOutput& output);
 
     void worsen_health(std::size_t by) noexcept { health_ = std::min(health_ + by, options_.health_max - 1); }
 
     // Handles a local stall, which may have begun up to one interval before the next probe was due. Peers are not
     // blamed for acks and refutations that this node missed meanwhile.
-    KVILT_DECL void forgive_pause(std::uint64_t now_us);
+    KVILT_DECL void handle_local_stall(std::uint64_t now_us);
 
     // ---- packets
 

@@ -33,14 +33,14 @@ KVILT_DECL std::uint64_t SwimProtocol::next_us() const noexcept {
 }
 
 KVILT_DECL void SwimProtocol::tick(std::uint64_t now_us, SwimOutput& output) {
-    if (now_us > next_probe_us_ + to_us(options_.probe_timeout)) forgive_pause(now_us);
-    if (probe_.needs_help() && now_us >= probe_.help_us) ask_helpers(output);
+    if (now_us > next_probe_us_ + to_us(options_.probe_timeout)) handle_local_stall(now_us);
+    if (probe_.needs_indirect_probe() && now_us >= probe_.indirect_us) probe_indirectly(output);
     if (now_us >= next_probe_us_) {
         finish_probe(now_us, output);
         begin_probe(now_us, output);
     }
-    members_.end_suspicions(at(now_us, output));
-    end_relays(now_us, output);
+    members_.expire_suspicions(at(now_us, output));
+    expire_relays(now_us, output);
     if (has_news() && now_us >= next_gossip_us_) gossip(now_us, output);
     if (now_us >= next_exchange_us_) exchange(now_us, output);
 }
@@ -55,8 +55,8 @@ KVILT_DECL void SwimProtocol::receive(Bytes bytes, std::uint64_t now_us, SwimOut
     if (header.data_version != 0 && header.data_version >= newest_.version)
         newest_ = {header.data_version, header.from};
     for (const PeerUpdate& update : packet->updates) {
-        const Membership::Learning learning = at(now_us, output);
-        if (packet->lists_members() ? members_.learn_from_list(update, learning) : members_.learn(update, learning))
+        const Membership::MergeContext context = at(now_us, output);
+        if (packet->lists_members() ? members_.learn_from_list(update, context) : members_.learn(update, context))
             worsen_health(1);
     }
     answer(header, now_us, output);
@@ -70,13 +70,13 @@ KVILT_DECL void SwimProtocol::hold(std::uint64_t version, std::uint64_t now_us) 
     next_gossip_us_ = std::max(next_gossip_us_, now_us);
 }
 
-KVILT_DECL Membership::Learning SwimProtocol::at(std::uint64_t now_us, SwimOutput& output) noexcept {
+KVILT_DECL Membership::MergeContext SwimProtocol::at(std::uint64_t now_us, SwimOutput& output) noexcept {
     return {now_us, random_, output.changes};
 }
 
 KVILT_DECL std::uint64_t SwimProtocol::next_timer_us() const noexcept {
     std::uint64_t next_us = std::min({next_probe_us_, next_exchange_us_, members_.next_suspicion_end_us()});
-    if (probe_.needs_help()) next_us = std::min(next_us, probe_.help_us);
+    if (probe_.needs_indirect_probe()) next_us = std::min(next_us, probe_.indirect_us);
     for (const Relay& relay : relays_) next_us = std::min(next_us, relay.end_us);
     return next_us;
 }
@@ -86,14 +86,15 @@ KVILT_DECL void SwimProtocol::begin_probe(std::uint64_t now_us, SwimOutput& outp
     if (members_.own().status == PeerStatus::left) return;
     if (!is_healthy()) members_.declare_self(PeerStatus::suspect);
     if (must_join_) request_members(output);
-    const NodeId target = members_.next_in_turn(random_, &is_running);
+    const NodeId target = members_.next_probe_target(random_, &is_running);
     if (target == no_node) return;
-    probe_ = {.target = target, .number = ++number_, .help_us = now_us + to_us(options_.probe_timeout) * (health_ + 1)};
+    probe_ = {
+        .target = target, .number = ++number_, .indirect_us = now_us + to_us(options_.probe_timeout) * (health_ + 1)};
     send({.kind = GossipKind::ping, .number = probe_.number}, target, output);
 }
 
-KVILT_DECL void SwimProtocol::ask_helpers(SwimOutput& output) {
-    probe_.helped = true;
+KVILT_DECL void SwimProtocol::probe_indirectly(SwimOutput& output) {
+    probe_.sent_indirect = true;
     for (const NodeId helper : members_.draw(options_.helpers + 1, random_, &is_alive)) {
         if (helper == probe_.target || probe_.helpers == options_.helpers) continue;
         ++probe_.helpers;
@@ -142,7 +143,7 @@ KVILT_DECL void SwimProtocol::accept_ack(const GossipHeader& header, SwimOutput&
     const auto relay =
         std::find_if(relays_.begin(), relays_.end(), [&](const Relay& each) { return each.number == header.number; });
     if (relay == relays_.end()) return;
-    send({.kind = GossipKind::ack, .number = relay->asked_number}, relay->asker, output);
+    send({.kind = GossipKind::ack, .number = relay->requested_number}, relay->requester, output);
     relays_.erase(relay);
 }
 
@@ -152,19 +153,19 @@ KVILT_DECL void SwimProtocol::begin_relay(const GossipHeader& request, std::uint
     send({.kind = GossipKind::ping, .number = number_}, request.target, output);
 }
 
-KVILT_DECL void SwimProtocol::end_relays(std::uint64_t now_us, SwimOutput& output) {
+KVILT_DECL void SwimProtocol::expire_relays(std::uint64_t now_us, SwimOutput& output) {
     std::erase_if(relays_, [&](const Relay& relay) {
         if (now_us < relay.end_us) return false;
-        send({.kind = GossipKind::nack, .number = relay.asked_number}, relay.asker, output);
+        send({.kind = GossipKind::nack, .number = relay.requested_number}, relay.requester, output);
         return true;
     });
 }
 
-KVILT_DECL void SwimProtocol::forgive_pause(std::uint64_t now_us) {
+KVILT_DECL void SwimProtocol::handle_local_stall(std::uint64_t now_us) {
     worsen_health(1);
     probe_.target = no_node;
     relays_.clear();
-    members_.prolong_suspicions(now_us - next_probe_us_ + to_us(options_.probe_interval), now_us);
+    members_.extend_suspicions(now_us - next_probe_us_ + to_us(options_.probe_interval), now_us);
 }
 
 KVILT_DECL void SwimProtocol::send(GossipHeader header, NodeId to, SwimOutput& output) {

@@ -18,7 +18,7 @@ struct Cursor {
     friend bool operator==(const Cursor&, const Cursor&) = default;
 
     KVILT_DECL void append_to(std::string& to) const;
-    KVILT_DECL static Cursor read(coding::Reader& from);
+    KVILT_DECL static Cursor decode(coding::Reader& from);
 };
 
 // A leader's reply to MessageKind::read_catch_up.
@@ -31,8 +31,8 @@ struct MissingWrites {
     Bytes cells{};
 
     // u8 flags | position | length-prefixed history | cursor | cells
-    KVILT_DECL std::string text() const;
-    KVILT_DECL static std::optional<MissingWrites> read(Bytes text);
+    KVILT_DECL std::string encode() const;
+    KVILT_DECL static std::optional<MissingWrites> decode(Bytes encoded);
 };
 
 // One catch-up step sent to a follower. A session is one paged catch-up, identified by a unique number. A follower
@@ -57,8 +57,8 @@ struct CatchUpChunk {
     Bytes history{};
 
     // u8 step | u8 flags | u64 session | u64 after | position | position | cursor | cursor | length-prefixed history
-    KVILT_DECL std::string text() const;
-    KVILT_DECL static std::optional<CatchUpChunk> read(Bytes text);
+    KVILT_DECL std::string encode() const;
+    KVILT_DECL static std::optional<CatchUpChunk> decode(Bytes encoded);
 };
 
 } // namespace kvilt::cluster

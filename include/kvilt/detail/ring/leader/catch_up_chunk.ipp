@@ -10,47 +10,47 @@ KVILT_DECL void Cursor::append_to(std::string& to) const {
     coding::append_length_prefixed(to, key);
 }
 
-KVILT_DECL Cursor Cursor::read(coding::Reader& from) {
+KVILT_DECL Cursor Cursor::decode(coding::Reader& from) {
     const auto shard = from.fixed<std::uint32_t>();
     return {shard, std::string(from.length_prefixed())};
 }
 
-KVILT_DECL std::string MissingWrites::text() const {
-    std::string text(1, static_cast<char>((whole ? 1 : 0) | (replaces ? 2 : 0)));
-    to.append_to(text);
-    coding::append_length_prefixed(text, history);
-    next.append_to(text);
-    text.append(cells);
-    return text;
+KVILT_DECL std::string MissingWrites::encode() const {
+    std::string encoded(1, static_cast<char>((whole ? 1 : 0) | (replaces ? 2 : 0)));
+    to.append_to(encoded);
+    coding::append_length_prefixed(encoded, history);
+    next.append_to(encoded);
+    encoded.append(cells);
+    return encoded;
 }
 
-KVILT_DECL std::optional<MissingWrites> MissingWrites::read(Bytes text) {
-    coding::Reader reader(text);
+KVILT_DECL std::optional<MissingWrites> MissingWrites::decode(Bytes encoded) {
+    coding::Reader reader(encoded);
     const auto flags = reader.fixed<std::uint8_t>();
     MissingWrites missing_writes{.whole = (flags & 1) != 0, .replaces = (flags & 2) != 0};
-    missing_writes.to = Position::read(reader);
+    missing_writes.to = Position::decode(reader);
     missing_writes.history = reader.length_prefixed();
-    missing_writes.next = Cursor::read(reader);
+    missing_writes.next = Cursor::decode(reader);
     missing_writes.cells = reader.rest();
     if (!reader.ok()) return std::nullopt;
     return missing_writes;
 }
 
-KVILT_DECL std::string CatchUpChunk::text() const {
-    std::string text(1, static_cast<char>(step));
-    text.push_back(static_cast<char>((replaces ? 1 : 0) | (incomplete ? 2 : 0)));
-    coding::append(text, session);
-    coding::append(text, after);
-    from.append_to(text);
-    to.append_to(text);
-    first.append_to(text);
-    next.append_to(text);
-    coding::append_length_prefixed(text, history);
-    return text;
+KVILT_DECL std::string CatchUpChunk::encode() const {
+    std::string encoded(1, static_cast<char>(step));
+    encoded.push_back(static_cast<char>((replaces ? 1 : 0) | (incomplete ? 2 : 0)));
+    coding::append(encoded, session);
+    coding::append(encoded, after);
+    from.append_to(encoded);
+    to.append_to(encoded);
+    first.append_to(encoded);
+    next.append_to(encoded);
+    coding::append_length_prefixed(encoded, history);
+    return encoded;
 }
 
-KVILT_DECL std::optional<CatchUpChunk> CatchUpChunk::read(Bytes text) {
-    coding::Reader reader(text);
+KVILT_DECL std::optional<CatchUpChunk> CatchUpChunk::decode(Bytes encoded) {
+    coding::Reader reader(encoded);
     CatchUpChunk chunk;
     const auto step = reader.fixed<std::uint8_t>();
     chunk.step = static_cast<Step>(step);
@@ -59,10 +59,10 @@ KVILT_DECL std::optional<CatchUpChunk> CatchUpChunk::read(Bytes text) {
     chunk.incomplete = (flags & 2) != 0;
     chunk.session = reader.fixed<std::uint64_t>();
     chunk.after = reader.fixed<std::uint64_t>();
-    chunk.from = Position::read(reader);
-    chunk.to = Position::read(reader);
-    chunk.first = Cursor::read(reader);
-    chunk.next = Cursor::read(reader);
+    chunk.from = Position::decode(reader);
+    chunk.to = Position::decode(reader);
+    chunk.first = Cursor::decode(reader);
+    chunk.next = Cursor::decode(reader);
     chunk.history = reader.length_prefixed();
     if (!reader.done() || step > static_cast<std::uint8_t>(Step::end)) return std::nullopt;
     return chunk;

@@ -19,7 +19,7 @@ struct FollowerProgress {
     GroupStatus status{};
     bool is_caught_up = false;
     bool is_catching_up = false;
-    bool by_pages = false;
+    bool allows_pages = false;
     bool is_postponed = false; // see catch_up_if_needed()
     std::size_t tries = 0;
     CatchUpChunk::Step step = CatchUpChunk::Step::whole;
@@ -73,23 +73,23 @@ protected:
     }
 
     // Handles a follower's status: it has either reached the target or starts to catch up. Sends pages only if
-    // `by_pages` is set.
-    void catch_up(NodeId node, const GroupStatus& status, bool by_pages) {
+    // `allows_pages` is set.
+    void catch_up(NodeId node, const GroupStatus& status, bool allows_pages) {
         for (std::size_t at = 0; at < followers_.size(); ++at) {
             FollowerProgress& follower = followers_[at];
             if (follower.node != node || follower.is_caught_up || follower.is_catching_up) continue;
             this->observe_term(status);
             follower.status = status;
-            follower.by_pages = by_pages;
+            follower.allows_pages = allows_pages;
             check_progress(at);
         }
     }
 
     // Like catch_up(), for a client's request. Where nodes have queues, the request ends at its quorum and would
     // abandon the catch-up halfway. So it leaves the follower to the repair scheduler, unless it turns out to need it.
-    void catch_up_if_needed(NodeId node, const GroupStatus& status, bool by_pages) {
+    void catch_up_if_needed(NodeId node, const GroupStatus& status, bool allows_pages) {
         if (!this->has_queues() || status.has(target_) || status.current_term > leader_.term)
-            return catch_up(node, status, by_pages);
+            return catch_up(node, status, allows_pages);
         for (FollowerProgress& follower : followers_) {
             if (follower.node != node || follower.is_caught_up || follower.is_catching_up) continue;
             follower.status = status;
@@ -107,23 +107,23 @@ private:
     static constexpr std::size_t tries_max = 1'000; // operations of other nodes may interrupt this one
 
     void handle_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) final {
-        if (this->is_election_message(sent)) return this->take_election_reply(sent, status);
+        if (this->is_election_message(sent)) return this->on_election_reply(sent, status);
         if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up)
             return on_reply(sent, reply, status);
         if (!is_current(sent)) return;
         this->observe_term(status);
         if (status.current_term > leader_.term) return on_deposed();
-        sent.purpose == Purpose::read_catch_up ? take_missing_writes(follower_index(sent), reply, status)
-                                               : take_chunk_reply(follower_index(sent), status);
+        sent.purpose == Purpose::read_catch_up ? on_missing_writes(follower_index(sent), reply, status)
+                                               : on_chunk_reply(follower_index(sent), status);
     }
     void handle_refusal(const SentRequest& sent, Errc code, Bytes why) final {
-        if (this->is_election_message(sent)) return this->miss_election_reply(sent);
+        if (this->is_election_message(sent)) return this->on_election_failure(sent);
         if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up)
             return on_refusal(sent, code, why);
         if (is_current(sent)) fail_follower(follower_index(sent));
     }
     void handle_loss(const SentRequest& sent) final {
-        if (this->is_election_message(sent)) return this->miss_election_reply(sent);
+        if (this->is_election_message(sent)) return this->on_election_failure(sent);
         if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up) return on_no_reply(sent);
         if (is_current(sent)) fail_follower(follower_index(sent));
     }
@@ -161,19 +161,19 @@ private:
         // New writes must wait for the last step. They would otherwise leave the follower behind again.
         if (page.empty() && this->has_queues()) this->take_turn_in_group();
         this->ask(leader_.node, Purpose::read_catch_up, round_of(at),
-                  this->about_group(MessageKind::read_catch_up, leader_), {status.text(), std::move(page)});
+                  this->group_message(MessageKind::read_catch_up, leader_), {status.encode(), std::move(page)});
     }
 
     void send_chunk(std::size_t at, const CatchUpChunk& chunk, Bytes cells) {
         followers_[at].step = chunk.step;
         payload::for_each_cell(cells, [this](const payload::Entry&) { ++cells_sent_; });
         this->ask(followers_[at].node, Purpose::apply_catch_up, round_of(at),
-                  this->about_group(MessageKind::apply_catch_up, leader_), {chunk.text(), std::string(cells)});
+                  this->group_message(MessageKind::apply_catch_up, leader_), {chunk.encode(), std::string(cells)});
     }
 
-    void take_missing_writes(std::size_t at, const Message& reply, const GroupStatus& status) {
+    void on_missing_writes(std::size_t at, const Message& reply, const GroupStatus& status) {
         FollowerProgress& follower = followers_[at];
-        const auto missing_writes = MissingWrites::read(reply.payload);
+        const auto missing_writes = MissingWrites::decode(reply.payload);
         if (!status.done || !missing_writes) return status.done ? fail_follower(at) : on_deposed();
         if (follower.step == CatchUpChunk::Step::page) {
             const CatchUpChunk page{.step = CatchUpChunk::Step::page,
@@ -193,7 +193,7 @@ private:
                                .to = missing_writes->to,
                                .history = missing_writes->history},
                               missing_writes->cells);
-        if (!follower.by_pages) return fail_follower(at);
+        if (!follower.allows_pages) return fail_follower(at);
         begin_session(at, *missing_writes, at_end);
     }
 
@@ -221,7 +221,7 @@ private:
                    {});
     }
 
-    void take_chunk_reply(std::size_t at, const GroupStatus& status) {
+    void on_chunk_reply(std::size_t at, const GroupStatus& status) {
         FollowerProgress& follower = followers_[at];
         const CatchUpChunk::Step given = follower.step;
         if (given == CatchUpChunk::Step::whole || given == CatchUpChunk::Step::end || !status.done) {
@@ -242,8 +242,8 @@ private:
     // Returns a session number that is unique across all coordinators and restarts.
     std::uint64_t next_session() {
         const WriteStamp stamp = this->coordinator().stamp();
-        const std::uint64_t life = mix(stamp.node.number, stamp.incarnation);
-        return mix(mix(life, stamp.time), mix(this->number(), ++sessions_)) | 1;
+        const std::uint64_t origin = mix(stamp.node.number, stamp.incarnation);
+        return mix(mix(origin, stamp.time), mix(this->number(), ++sessions_)) | 1;
     }
 
     Leader leader_{};

@@ -107,14 +107,14 @@ private:
         if (waiting_ == 0) return restore_vote({this->term_after_loss(), no_node});
         for (const NodeId replica : this->replicas())
             if (may_have_data(replica))
-                this->ask(replica, Purpose::recover_vote, round_, this->about_group(MessageKind::group_status));
+                this->ask(replica, Purpose::recover_vote, round_, this->group_message(MessageKind::group_status));
     }
     void restore_vote(const Leader& leader) {
         recovered_vote_ = leader;
-        this->ask(node_, Purpose::restore_vote, round_, this->about_group(MessageKind::request_vote, recovered_vote_),
+        this->ask(node_, Purpose::restore_vote, round_, this->group_message(MessageKind::request_vote, recovered_vote_),
                   {first_position(), {}});
     }
-    void take_recovered_vote(NodeId replica, const GroupStatus& status) {
+    void on_recovered_vote(NodeId replica, const GroupStatus& status) {
         if (status.current_term > recovered_vote_.term) recovered_vote_ = {status.current_term, no_node};
         if (status.current_term == recovered_vote_.term && status.is_leader) recovered_vote_.node = replica;
         if (--waiting_ != 0) return;
@@ -129,15 +129,15 @@ private:
         next_group();
     }
     static std::string first_position() {
-        std::string text;
-        Position{}.append_to(text);
-        return text;
+        std::string encoded;
+        Position{}.append_to(encoded);
+        return encoded;
     }
 
     void on_leader_found(const Leader& leader) override {
         asked_ = leader;
         ++round_;
-        this->ask(leader.node, Purpose::request, round_, this->about_group(MessageKind::group_status));
+        this->ask(leader.node, Purpose::request, round_, this->group_message(MessageKind::group_status));
     }
     void on_no_leader(const std::string& why) override {
         if (this->done()) return;
@@ -148,9 +148,9 @@ private:
 
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
         if (this->done()) return;
-        if (sent.purpose >= Purpose::erased) return on_sweep_reply(sent, reply, status);
+        if (sent.purpose >= Purpose::list_tombstones) return on_sweep_reply(sent, reply, status);
         if (sent.round != round_) return;
-        if (sent.purpose == Purpose::recover_vote) return take_recovered_vote(sent.node, status);
+        if (sent.purpose == Purpose::recover_vote) return on_recovered_vote(sent.node, status);
         if (sent.purpose == Purpose::restore_vote) // an interrupted repair may already have restored the vote
             return status.current_term >= recovered_vote_.term ? next_group() : fail_vote_recovery(sent.node);
         if (sent.purpose == Purpose::confirm) return this->catch_up(sent.node, status, true);
@@ -163,13 +163,13 @@ private:
         for (const NodeId replica : this->replicas()) {
             if (replica == sent.node || (local_handler_ ? replica != node_ : !this->can_answer(replica))) continue;
             ++waiting_;
-            this->ask(replica, Purpose::confirm, round_, this->about_group(MessageKind::group_status));
+            this->ask(replica, Purpose::confirm, round_, this->group_message(MessageKind::group_status));
         }
         if (waiting_ == 0) next_group();
     }
     void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
         if (this->done()) return;
-        if (sent.purpose >= Purpose::erased) return end_sweep(sent);
+        if (sent.purpose >= Purpose::list_tombstones) return end_sweep(sent);
         if (sent.round != round_) return;
         if (sent.purpose >= Purpose::recover_vote) return fail_vote_recovery(sent.node);
         if (code == Errc::unavailable) { // there was a fence
@@ -182,7 +182,7 @@ private:
     }
     void on_no_reply(const SentRequest& sent) override {
         if (this->done()) return;
-        if (sent.purpose >= Purpose::erased) return end_sweep(sent);
+        if (sent.purpose >= Purpose::list_tombstones) return end_sweep(sent);
         if (sent.round != round_) return;
         if (sent.purpose >= Purpose::recover_vote) return fail_vote_recovery(sent.node);
         if (sent.purpose == Purpose::confirm) return on_catch_up_failed(sent.node);
@@ -211,7 +211,7 @@ private:
     }
 
     Message about(const TombstoneSweep& sweep, MessageKind kind, Bytes context, Bytes payload) const {
-        Message message = this->about_group(kind, this->leader());
+        Message message = this->group_message(kind, this->leader());
         message.shard = this->coordinator().placement().shards_of(this->group())[sweep.shard()];
         message.context = context;
         message.payload = payload;
@@ -221,7 +221,8 @@ private:
     void sweep(std::size_t at) {
         const TombstoneSweep& of = sweeps_[at];
         if (of.shard() == this->coordinator().placement().shards_of(this->group()).size()) return conclude();
-        this->ask(holder_of(of), Purpose::erased, round_of(at), about(of, MessageKind::list_tombstones, {}, {}));
+        this->ask(holder_of(of), Purpose::list_tombstones, round_of(at),
+                  about(of, MessageKind::list_tombstones, {}, {}));
     }
     NodeId holder_of(const TombstoneSweep& of) const noexcept {
         return of.of_leader() ? this->leader().node : of.follower;
@@ -238,7 +239,7 @@ private:
         if (of == nullptr) return;
         const std::uint64_t term = this->leader().term;
         if (!status.done || status.current_term != term || status.position.term != term) return conclude();
-        if (sent.purpose == Purpose::erased && !reply.payload.empty()) {
+        if (sent.purpose == Purpose::list_tombstones && !reply.payload.empty()) {
             of->key_digests = reply.payload;
             of->at = status.position;
             return this->ask(other_of(*of), Purpose::read_cells, sent.round,
@@ -247,7 +248,7 @@ private:
         if (sent.purpose == Purpose::read_cells && of->at <= status.position) {
             of->key_digests = without(of->key_digests, reply.payload);
             if (!of->key_digests.empty())
-                return this->ask(holder_of(*of), Purpose::forget, sent.round,
+                return this->ask(holder_of(*of), Purpose::drop_tombstones, sent.round,
                                  about(*of, MessageKind::drop_tombstones, {}, of->key_digests));
         }
         ++of->step;

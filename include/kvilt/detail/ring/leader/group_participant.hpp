@@ -42,15 +42,15 @@ public:
 
     Result<void> open() { return state_.open(); }
 
-    // Call if this node was running when this group split off from `former`. If it led that group, it leads this one in
+    // Call if this node was running when this group split off from `parent`. If it led that group, it leads this one in
     // the same term, and its next writes get positions after all that it has already assigned. shard_of(key) returns a
     // ShardId.
     template <class ShardOf>
-    void continue_from(const GroupParticipant& former, ShardOf shard_of) {
-        const std::scoped_lock lock(mutex_, former.mutex_);
-        known_leader_ = former.known_leader_;
-        recent_ = former.recent_.part(shards_, shard_of);
-        leading_term_.store(former.leading_term(), std::memory_order_release);
+    void continue_from(const GroupParticipant& parent, ShardOf shard_of) {
+        const std::scoped_lock lock(mutex_, parent.mutex_);
+        known_leader_ = parent.known_leader_;
+        recent_ = parent.recent_.part(shards_, shard_of);
+        leading_term_.store(parent.leading_term(), std::memory_order_release);
     }
     // Call when some keys of this group have split off into another group.
     template <class ShardOf>
@@ -178,11 +178,11 @@ public:
 
     // Returns the writes that bring `follower` to this node's position. The status is not `done` if this node is not
     // the leader of `term`.
-    Result<GroupStatus> missing_writes(std::uint64_t term, const GroupStatus& follower, std::string& text) {
+    Result<GroupStatus> missing_writes(std::uint64_t term, const GroupStatus& follower, std::string& encoded) {
         const std::lock_guard lock(mutex_);
         KVILT_TRY(state_.reload_after_failure());
         if (leading_term() != term) return make_status(false);
-        const std::string history = state_.history().text();
+        const std::string history = state_.history().encode();
         const bool known = state_.history().contains(follower.position, state_.position()) && !follower.incomplete;
         MissingWrites missing_writes{.replaces = !known, .to = state_.position(), .history = history};
         missing_writes.whole = known && recent_.contains_all_after(follower.position.sequence);
@@ -195,13 +195,13 @@ public:
             KVILT_TRY(read);
         }
         missing_writes.cells = cells;
-        text = missing_writes.text();
+        encoded = missing_writes.encode();
         return make_status(true);
     }
 
     // Returns a page of the cells that were written after `base`.
     Result<GroupStatus> page(std::uint64_t term, Position base, const Cursor& from, std::size_t bytes_max,
-                             std::string& text) {
+                             std::string& encoded) {
         if (leading_term() != term) return rejected_status();
         std::string cells;
         MissingWrites missing_writes{.next = {from.shard + 1, {}}};
@@ -216,7 +216,7 @@ public:
             return true;
         }));
         missing_writes.cells = cells;
-        text = missing_writes.text();
+        encoded = missing_writes.encode();
         if (leading_term() != term) return rejected_status();
         return status();
     }
@@ -350,7 +350,8 @@ private:
         if (chunk.after != 0 && !(session_ && session_->number == chunk.after && at_end(session_->next)))
             return make_status(false);
         TermHistory theirs;
-        if (!theirs.read(chunk.history)) return failure(Errc::corruption, "catch up", "the term history is malformed");
+        if (!theirs.decode(chunk.history))
+            return failure(Errc::corruption, "catch up", "the term history is malformed");
         const auto common = state_.history().common(state_.position(), theirs, chunk.to);
         const Position position = common.value_or(state_.position());
         if (position != state_.position() && state_.position().term >= leader.term) return make_status(false);
@@ -384,7 +385,8 @@ private:
     // Applies the final writes and adopts the leader's position.
     Result<GroupStatus> finish_catch_up(const CatchUpChunk& chunk, Bytes cells) {
         TermHistory history;
-        if (!history.read(chunk.history)) return failure(Errc::corruption, "catch up", "the term history is malformed");
+        if (!history.decode(chunk.history))
+            return failure(Errc::corruption, "catch up", "the term history is malformed");
         EngineBatch records;
         KVILT_TRY(add_cells(cells, records, [](const payload::Entry&) {}));
         KVILT_TRY(state_.advance_to(records, chunk.to, false, history));
@@ -396,13 +398,13 @@ private:
 
     template <class See>
     Result<void> add_cells(Bytes cells, EngineBatch& records, See see) {
-        bool well = true;
+        bool valid = true;
         const bool read = payload::for_each_cell(cells, [&](const payload::Entry& entry) {
-            well = well && C::well_formed(entry.cell);
-            if (well) records.add(replica_store_.stored(entry.shard, entry.key), entry.cell);
+            valid = valid && C::well_formed(entry.cell);
+            if (valid) records.add(replica_store_.stored(entry.shard, entry.key), entry.cell);
             see(entry);
         });
-        if (!read || !well) return failure(Errc::corruption, "catch up", "a page is malformed");
+        if (!read || !valid) return failure(Errc::corruption, "catch up", "a page is malformed");
         return {};
     }
 

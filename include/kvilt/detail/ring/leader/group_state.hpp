@@ -57,11 +57,11 @@ public:
 
 private:
     Result<void> write(EngineBatch& records, Position to, bool incomplete, const TermHistory* history) {
-        std::string text;
-        to.append_to(text);
-        text.push_back(incomplete ? '\1' : '\0');
-        records.put_metadata(StoredKey::own(position_name_), text);
-        const std::string terms = history == nullptr ? std::string() : history->text();
+        std::string encoded;
+        to.append_to(encoded);
+        encoded.push_back(incomplete ? '\1' : '\0');
+        records.put_metadata(StoredKey::own(position_name_), encoded);
+        const std::string terms = history == nullptr ? std::string() : history->encode();
         if (history != nullptr) records.put_metadata(StoredKey::own(terms_name_), terms);
         if (auto written = write_batch(replica_store_.engine(), records); !written) {
             loaded_ = false;
@@ -83,7 +83,7 @@ private:
     }
 
     Result<void> load() {
-        bool well = true;
+        bool valid = true;
         voted_for_ = {0, NodeId{0}};
         position_ = {};
         incomplete_ = false;
@@ -91,16 +91,16 @@ private:
         KVILT_TRY(read(vote_record(group_), [&](Bytes value) {
             coding::Reader reader(value);
             voted_for_ = unpack(reader.fixed<std::uint64_t>());
-            well = reader.done();
+            valid = reader.done();
         }));
         KVILT_TRY(read(position_name_, [&](Bytes value) {
             coding::Reader reader(value);
-            position_ = Position::read(reader);
+            position_ = Position::decode(reader);
             incomplete_ = reader.fixed<std::uint8_t>() != 0;
-            well = well && reader.done();
+            valid = valid && reader.done();
         }));
-        KVILT_TRY(read(terms_name_, [&](Bytes value) { well = history_.read(value) && well; }));
-        if (!well)
+        KVILT_TRY(read(terms_name_, [&](Bytes value) { valid = history_.decode(value) && valid; }));
+        if (!valid)
             return failure(Errc::corruption, "open node", "the stored vote, log position or term history is malformed");
         loaded_ = true;
         return {};

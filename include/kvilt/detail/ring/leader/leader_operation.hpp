@@ -44,13 +44,14 @@ protected:
         if constexpr (R::all_nodes_vote)
             for (std::uint32_t node = 0; node < placement.nodes(); ++node)
                 if (!is_replica(NodeId{node})) voters_.push_back(NodeId{node});
-        unable_ = lost;
-        if (without != no_node) unable_.push_back(without);
+        non_voters_ = lost;
+        if (without != no_node) non_voters_.push_back(without);
         needed_ = voters_.size() / 2 + 1;
         if (!lost.empty())
             needed_ = std::min(
-                needed_, static_cast<std::size_t>(std::count_if(voters_.begin(), voters_.end(),
-                                                                [&](NodeId voter) { return !among(unable_, voter); })));
+                needed_, static_cast<std::size_t>(std::count_if(voters_.begin(), voters_.end(), [&](NodeId voter) {
+                    return !among(non_voters_, voter);
+                })));
         tried_.clear();
         excluded_.clear();
         attempts_ = 0;
@@ -70,8 +71,8 @@ protected:
 
     // Calls on_leader_found() or on_no_leader(), either immediately or later.
     void find_leader() {
-        const auto believed = this->coordinator().leader_cache().leader(group_);
-        if (believed && may_lead(*believed) && !tried(*believed)) return use_leader(*believed);
+        const auto cached = this->coordinator().leader_cache().leader(group_);
+        if (cached && may_lead(*cached) && !tried(*cached)) return use_leader(*cached);
         poll_voters();
     }
 
@@ -85,7 +86,7 @@ protected:
         std::size_t asked = 0;
         for (const NodeId voter : voters_) {
             if (!may_vote(voter)) continue;
-            this->ask(voter, Purpose::poll_voters, round_, about_group(MessageKind::group_status));
+            this->ask(voter, Purpose::poll_voters, round_, group_message(MessageKind::group_status));
             ++asked;
         }
         if (asked < majority()) give_up();
@@ -99,7 +100,7 @@ protected:
     bool avoids(NodeId node) const {
         if (!this->coordinator().suspects(node)) return false;
         const auto is_healthy = [this](NodeId voter) {
-            return !among(unable_, voter) && this->coordinator().liveness(voter) == Liveness::alive;
+            return !among(non_voters_, voter) && this->coordinator().liveness(voter) == Liveness::alive;
         };
         return static_cast<std::size_t>(std::count_if(voters_.begin(), voters_.end(), is_healthy)) >= majority() &&
                std::any_of(replicas_.begin(), replicas_.end(),
@@ -116,7 +117,7 @@ protected:
     }
 
     // Builds a message for the group, optionally with a term and its leader.
-    Message about_group(MessageKind kind, const Leader& leader = {}) const {
+    Message group_message(MessageKind kind, const Leader& leader = {}) const {
         return {.kind = kind,
                 .leader = leader.node,
                 .term = leader.term,
@@ -130,7 +131,7 @@ protected:
     std::uint64_t term_after_loss() const noexcept { return this->coordinator().fence_epoch() << 20; }
 
     bool is_election_message(const SentRequest& sent) const noexcept { return sent.purpose <= Purpose::begin_term; }
-    void take_election_reply(const SentRequest& sent, const GroupStatus& status) {
+    void on_election_reply(const SentRequest& sent, const GroupStatus& status) {
         if (sent.round != round_) return;
         observe_term(status);
         switch (sent.purpose) {
@@ -152,7 +153,7 @@ protected:
         }
     }
     // Handles a voter that rejected the request or did not answer.
-    void miss_election_reply(const SentRequest& sent) {
+    void on_election_failure(const SentRequest& sent) {
         if (sent.round != round_) return;
         switch (sent.purpose) {
         case Purpose::poll_voters:
@@ -187,7 +188,7 @@ private:
     }
     bool waits_for_poll() const { return this->waits_for(Purpose::poll_voters, round_); }
     bool may_vote(NodeId node) const {
-        return !among(unable_, node) && this->coordinator().alive(node) && !avoids(node);
+        return !among(non_voters_, node) && this->coordinator().alive(node) && !avoids(node);
     }
     bool may_lead(const Leader& leader) const {
         return is_replica(leader.node) && this->coordinator().alive(leader.node) && !avoids(leader.node);
@@ -269,7 +270,7 @@ private:
         position.append_to(at);
         for (const NodeId voter : voters_)
             if (may_vote(voter))
-                this->ask(voter, Purpose::request_vote, round_, about_group(MessageKind::request_vote, candidate_),
+                this->ask(voter, Purpose::request_vote, round_, group_message(MessageKind::request_vote, candidate_),
                           {at, {}});
     }
 
@@ -280,7 +281,7 @@ private:
     void conclude_votes() {
         if (granted_.size() >= majority() && among(granted_, candidate_.node)) {
             ++round_;
-            this->ask(candidate_.node, Purpose::begin_term, round_, about_group(MessageKind::begin_term, candidate_));
+            this->ask(candidate_.node, Purpose::begin_term, round_, group_message(MessageKind::begin_term, candidate_));
         } else if (!this->waits_for(Purpose::request_vote, round_)) {
             poll_voters();
         }
@@ -288,9 +289,9 @@ private:
 
     GroupId group_ = 0;
     std::vector<NodeId> replicas_{};
-    std::vector<NodeId> voters_{}; // replicas first
-    std::vector<NodeId> unable_{}; // nodes that cannot vote
-    std::size_t needed_ = 0;       // quorum size, for votes and polls
+    std::vector<NodeId> voters_{};     // replicas first
+    std::vector<NodeId> non_voters_{}; // nodes that cannot vote
+    std::size_t needed_ = 0;           // quorum size, for votes and polls
     std::vector<Leader> tried_{};
     std::vector<NodeId> excluded_{}; // failed candidates, whose WAL may be full or corrupt
     std::size_t attempts_ = 0;

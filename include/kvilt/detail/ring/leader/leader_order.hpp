@@ -41,8 +41,8 @@ struct LeaderOrder {
 
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return covers(a, b) ? a : b; }
     static bool covers(const Cell& a, const Cell& b) noexcept { return position(a) >= position(b); }
-    static bool drops_incoming(const Cell& present, const Cell& incoming) noexcept {
-        return !covers(incoming, present);
+    static bool drops_incoming(const Cell& current, const Cell& incoming) noexcept {
+        return !covers(incoming, current);
     }
 
     static std::size_t values(const Cell& cell) noexcept { return erased(cell) ? 0 : 1; }
@@ -65,8 +65,8 @@ struct LeaderOrder {
         return flags == 0 ? cell.value.size() <= value_bytes_max : flags == 1 && cell.value.empty();
     }
 
-    // Checks that a write with this context may replace `present`. Returns Errc::conflict on a version mismatch.
-    static Result<void> check(const Cell* present, Bytes context) {
+    // Checks that a write with this context may replace `current`. Returns Errc::conflict on a version mismatch.
+    static Result<void> check(const Cell* current, Bytes context) {
         if constexpr (!compares) {
             if (!context.empty())
                 return failure(Errc::invalid_argument, "write",
@@ -78,8 +78,8 @@ struct LeaderOrder {
                 return failure(
                     Errc::invalid_argument, "write",
                     "the context does not come from a read: pass the context that a read returned, or leave it empty");
-            const Bytes there = present == nullptr ? Bytes() : named(*present);
-            if (context.empty() ? present == nullptr || erased(*present) : context == there) return {};
+            const Bytes there = current == nullptr ? Bytes() : named(*current);
+            if (context.empty() ? current == nullptr || erased(*current) : context == there) return {};
             return failure(Errc::conflict, "write",
                            "the current version is " + describe(there) + ", but the write expects " +
                                describe(context) + "; read again and write with the context of that read");
@@ -96,9 +96,9 @@ struct LeaderOrder {
     }
 
     // Creates the cell that the leader of term `by.incarnation` would write after sequence number `by.time`.
-    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
+    static Result<Cell> write(const Cell* current, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
-        KVILT_TRY(check(present, context));
+        KVILT_TRY(check(current, context));
         return make({by.incarnation, by.time + 1}, kind, value, scratch, by.deadline);
     }
 

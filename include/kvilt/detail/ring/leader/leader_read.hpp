@@ -76,7 +76,7 @@ private:
         }
         if (chosen == no_node) return expire();
         asked_.push_back(chosen);
-        ask_for_it(chosen, no_node);
+        send_read(chosen, no_node);
     }
 
     // Only the leader may decide that a value has expired.
@@ -85,7 +85,7 @@ private:
         begin();
     }
 
-    void ask_for_it(NodeId node, NodeId leader) {
+    void send_read(NodeId node, NodeId leader) {
         Message request{.leader = leader, .shard = shard_};
         describe(request);
         this->ask(node, Purpose::request, round_, request);
@@ -98,15 +98,15 @@ private:
         asked_leader_ = leader;
         answered_ = false;
         this->drop_target();
-        stood_by_.clear();
+        early_confirmations_.clear();
         summary_ = {};
-        ask_for_it(leader.node, leader.node);
+        send_read(leader.node, leader.node);
         if (needed_ != 1) ask_followers(leader);
     }
     void ask_followers(const Leader& leader) {
         for (const NodeId replica : this->replicas())
             if (replica != leader.node && this->coordinator().alive(replica))
-                this->ask(replica, Purpose::confirm, round_, this->about_group(MessageKind::group_status, leader));
+                this->ask(replica, Purpose::confirm, round_, this->group_message(MessageKind::group_status, leader));
     }
     void on_no_leader(const std::string& why) override {
         if (!this->done()) this->fail(Errc::unavailable, name_, why);
@@ -117,7 +117,7 @@ private:
         if (sent.purpose == Purpose::confirm) {
             if (this->done()) return this->catch_up(sent.node, status, false);
             if (answered_) return this->catch_up_if_needed(sent.node, status, true);
-            stood_by_.emplace_back(sent.node, status);
+            early_confirmations_.emplace_back(sent.node, status);
             return;
         }
         if (!status.done) return level_ == ConsistencyLevel::one ? ask_any() : find_leader_again();
@@ -135,9 +135,9 @@ private:
             return this->finish();
         }
         const std::uint64_t round = round_;
-        for (const auto& [node, stood] : std::exchange(stood_by_, {})) {
+        for (const auto& [node, confirmation] : std::exchange(early_confirmations_, {})) {
             if (this->done() || round != round_) return;
-            this->catch_up_if_needed(node, stood, true);
+            this->catch_up_if_needed(node, confirmation, true);
         }
     }
 
@@ -177,7 +177,8 @@ private:
     Leader asked_leader_{};
     bool answered_ = false;
     bool found_expired_ = false; // if so, followers are brought up to date even after the read has finished
-    std::vector<std::pair<NodeId, GroupStatus>> stood_by_{}; // confirmations that arrived before the leader's reply
+    std::vector<std::pair<NodeId, GroupStatus>>
+        early_confirmations_{}; // confirmations that arrived before the leader's reply
     std::vector<NodeId> asked_{};
     ReadSummary summary_{};
 };

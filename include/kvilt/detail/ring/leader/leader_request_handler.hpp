@@ -35,7 +35,7 @@ public:
     }
 
     void handle(const Message& request, ReplySink& sink) {
-        if (members_.lacks(request.shard) && names_shard(request)) [[unlikely]] {
+        if (members_.lacks(request.shard) && targets_shard(request)) [[unlikely]] {
             Message reply = reply_to(request);
             const auto why = failure(Errc::unavailable, "serve", "this node is still receiving the shard");
             return base_.refuse(reply, why.error(), sink);
@@ -62,7 +62,7 @@ public:
             }
             break;
         case MessageKind::confirm_tombstones:
-            if (in_order(request.shard)) return base_.handle(request, sink);
+            if (is_complete(request.shard)) return base_.handle(request, sink);
             break;
         default:
             break;
@@ -80,7 +80,7 @@ public:
     std::uint64_t failed_writes() const noexcept { return base_.failed_writes(); }
 
 private:
-    static bool names_shard(const Message& request) noexcept {
+    static bool targets_shard(const Message& request) noexcept {
         switch (request.kind) {
         case MessageKind::digests:
         case MessageKind::keys:
@@ -119,13 +119,13 @@ private:
                                                      replica_store_, metadata_, recent);
             if (auto opened = groups_[group]->open(); !opened && joined) joined = std::move(opened);
             if (known == 0 || group < known || is_new) continue;
-            GroupId former = group; // the ancestor that this node was in: several splits may have happened at once
-            while (former >= known) former = placement.former_group(former);
-            const Group* const of = before[former] != nullptr ? before[former].get() : groups_[former].get();
+            GroupId parent = group; // the ancestor that this node was in: several splits may have happened at once
+            while (parent >= known) parent = placement.parent_group(parent);
+            const Group* const of = before[parent] != nullptr ? before[parent].get() : groups_[parent].get();
             if (of != nullptr) groups_[group]->continue_from(*of, shard_of);
         }
         for (std::size_t group = known; known != 0 && group < groups_.size(); ++group)
-            if (Group* const of = groups_[placement.former_group(static_cast<GroupId>(group))].get())
+            if (Group* const of = groups_[placement.parent_group(static_cast<GroupId>(group))].get())
                 of->lose_keys(shard_of);
         return joined;
     }
@@ -138,12 +138,12 @@ private:
         void reply(const Message& message) override {
             const auto after = group_.status();
             Message told = message;
-            std::string text;
+            std::string encoded;
             if (before_ && after && !message.error) {
                 GroupStatus status = *after;
                 status.done = before_->is_consistent_until(*after);
-                text = status.text();
-                told.context = text;
+                encoded = status.encode();
+                told.context = encoded;
             }
             sink_.reply(told);
         }
@@ -154,7 +154,7 @@ private:
         ReplySink& sink_;
     };
 
-    bool in_order(ShardId shard) {
+    bool is_complete(ShardId shard) {
         auto group = group_of(shard);
         if (!group) return false;
         const auto status = (*group)->status();
@@ -204,7 +204,7 @@ private:
 
     static Result<Position> decode_position(const Message& request) {
         coding::Reader reader(request.context);
-        const Position position = Position::read(reader);
+        const Position position = Position::decode(reader);
         if (!reader.done()) return failure(Errc::corruption, "serve", "a position is malformed");
         return position;
     }
@@ -224,8 +224,8 @@ private:
         return {};
     }
     static void send_status(const GroupStatus& status, Message& reply, ReplySink& sink) {
-        const std::string text = status.text();
-        reply.context = text;
+        const std::string encoded = status.encode();
+        reply.context = encoded;
         sink.reply(reply);
     }
 
@@ -337,9 +337,9 @@ private:
         Position before;
         const Deadline now = C::compares && coordinator_.uses_ttls() ? coordinator_.wall_us() : 0;
         KVILT_TRY_ASSIGN(status, group.update(request, now, scratch, made, before));
-        std::string text;
-        before.append_to(text);
-        reply.payload = text;
+        std::string encoded;
+        before.append_to(encoded);
+        reply.payload = encoded;
         if (status.done) reply.cell = made;
         reply.sync_deferred =
             request.sync_deferred && P::durable && replica_store_.engine().syncs({.sync = request.sync});
@@ -350,7 +350,7 @@ private:
 
     Result<void> append_write(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         coding::Reader reader(request.context);
-        const Position before = Position::read(reader);
+        const Position before = Position::decode(reader);
         if (!reader.done() || !request.cell || !C::well_formed(*request.cell))
             return failure(Errc::corruption, "follow", "the message is malformed");
         const Position at = C::position(*request.cell);
@@ -361,25 +361,25 @@ private:
     }
 
     Result<void> read_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
-        const auto follower = GroupStatus::read(request.context);
+        const auto follower = GroupStatus::decode(request.context);
         if (!follower) return failure(Errc::corruption, "catch up", "the follower's status is malformed");
-        std::string text;
+        std::string encoded;
         Result<GroupStatus> status;
         if (request.payload.empty()) {
-            status = group.missing_writes(request.term, *follower, text);
+            status = group.missing_writes(request.term, *follower, encoded);
         } else {
             coding::Reader reader(request.payload);
-            const Cursor from = Cursor::read(reader);
+            const Cursor from = Cursor::decode(reader);
             if (!reader.done()) return failure(Errc::corruption, "catch up", "a cursor is malformed");
             status = group.page(request.term, follower->position, from, coordinator_.replication().catch_up_page_bytes,
-                                text);
+                                encoded);
         }
-        reply.payload = text;
+        reply.payload = encoded;
         return answer(group, status, request, reply, sink);
     }
 
     Result<void> apply_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
-        const auto chunk = CatchUpChunk::read(request.context);
+        const auto chunk = CatchUpChunk::decode(request.context);
         if (!chunk) return failure(Errc::corruption, "catch up", "the catch-up data is malformed");
         return answer(group, group.take(leader_of(request), *chunk, request.payload), request, reply, sink);
     }

@@ -61,7 +61,7 @@ private:
     void on_leader_found(const Leader& leader) override {
         if (sent_) return;
         asked_ = leader;
-        Message update = this->about_group(MessageKind::update, leader);
+        Message update = this->group_message(MessageKind::update, leader);
         update.shard = shard_;
         update.key = request_.key;
         update.write_kind = request_.kind;
@@ -94,7 +94,7 @@ private:
             return this->find_leader();
         }
         coding::Reader reader(reply.payload);
-        const Position before = Position::read(reader);
+        const Position before = Position::decode(reader);
         if (!reader.ok() || !reply.cell || !C::well_formed(*reply.cell))
             return this->fail(Errc::corruption, "write", "the leader's response to an update contains no value");
         cell_.assign(*reply.cell);
@@ -115,7 +115,7 @@ private:
         before.append_to(context);
         for (const NodeId replica : this->replicas()) {
             if (replica == this->leader().node || !this->coordinator().alive(replica)) continue;
-            Message append = this->about_group(MessageKind::append_write, this->leader());
+            Message append = this->group_message(MessageKind::append_write, this->leader());
             append.shard = shard_;
             append.key = request_.key;
             append.sync = request_.sync;
@@ -125,7 +125,7 @@ private:
     }
 
     void ask_leader_to_sync() {
-        Message sync = this->about_group(MessageKind::group_status);
+        Message sync = this->group_message(MessageKind::group_status);
         sync.sync = request_.sync;
         this->ask(this->leader().node, Purpose::confirm, 0, sync);
     }

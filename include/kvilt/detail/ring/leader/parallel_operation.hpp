@@ -25,11 +25,11 @@ enum class Purpose : std::uint8_t {
     append_write,
     read_catch_up,
     apply_catch_up,
-    recover_vote, // in which terms may this node have voted before it lost its disk?
-    restore_vote, // sent by a node to itself, so that it does not vote again in that term
-    erased,       // list tombstones that the other replica may have purged
+    recover_vote,    // in which terms may this node have voted before it lost its disk?
+    restore_vote,    // sent by a node to itself, so that it does not vote again in that term
+    list_tombstones, // list tombstones that the other replica may have purged
     read_cells,
-    forget,
+    drop_tombstones,
 };
 
 struct SentRequest {
@@ -72,7 +72,7 @@ public:
         if (!sent) return;
         count_bytes(message, message.from);
         std::optional<GroupStatus> status;
-        if (!message.error) status = GroupStatus::read(message.context);
+        if (!message.error) status = GroupStatus::decode(message.context);
         if (status)
             handle_reply(*sent, message, *status);
         else

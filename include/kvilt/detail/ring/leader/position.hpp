@@ -23,7 +23,7 @@ struct Position {
         coding::append(to, term);
         coding::append(to, sequence);
     }
-    static Position read(coding::Reader& from) noexcept {
+    static Position decode(coding::Reader& from) noexcept {
         const auto term = from.fixed<std::uint64_t>();
         return {term, from.fixed<std::uint64_t>()};
     }
@@ -64,17 +64,17 @@ public:
         while (!terms_.empty() && terms_.back().first > end.sequence) terms_.pop_back();
     }
 
-    std::string text() const {
-        std::string text;
-        for (const Term& term : terms_) Position{term.term, term.first}.append_to(text);
-        return text;
+    std::string encode() const {
+        std::string encoded;
+        for (const Term& term : terms_) Position{term.term, term.first}.append_to(encoded);
+        return encoded;
     }
-    // Returns false if `text` is malformed.
-    bool read(Bytes text) {
+    // Returns false if `encoded` is malformed.
+    bool decode(Bytes encoded) {
         terms_.clear();
-        coding::Reader reader(text);
+        coding::Reader reader(encoded);
         while (!reader.rest().empty()) {
-            const Position read = Position::read(reader);
+            const Position read = Position::decode(reader);
             if (!reader.ok() || (!terms_.empty() && terms_.back().term >= read.term)) return false;
             terms_.push_back({read.term, read.sequence});
         }
@@ -106,20 +106,20 @@ struct GroupStatus {
     bool incomplete = false; // whether it has some of the writes after `position`, but not all
 
     // u8 flags | u64 current_term | u32 leader | position
-    std::string text() const {
-        std::string text(1, static_cast<char>((done ? 1 : 0) | (is_leader ? 2 : 0) | (incomplete ? 4 : 0)));
-        coding::append(text, current_term);
-        coding::append(text, leader);
-        position.append_to(text);
-        return text;
+    std::string encode() const {
+        std::string encoded(1, static_cast<char>((done ? 1 : 0) | (is_leader ? 2 : 0) | (incomplete ? 4 : 0)));
+        coding::append(encoded, current_term);
+        coding::append(encoded, leader);
+        position.append_to(encoded);
+        return encoded;
     }
-    static std::optional<GroupStatus> read(Bytes text) {
-        coding::Reader reader(text);
+    static std::optional<GroupStatus> decode(Bytes encoded) {
+        coding::Reader reader(encoded);
         const auto flags = reader.fixed<std::uint8_t>();
         GroupStatus status{.done = (flags & 1) != 0, .is_leader = (flags & 2) != 0, .incomplete = (flags & 4) != 0};
         status.current_term = reader.fixed<std::uint64_t>();
         status.leader = reader.fixed<std::uint32_t>();
-        status.position = Position::read(reader);
+        status.position = Position::decode(reader);
         if (!reader.done()) return std::nullopt;
         return status;
     }

@@ -25,7 +25,7 @@ class DigestTree {
 public:
     // All nodes must agree on the number of leaves per shard, so it depends only on the number of shards.
     explicit DigestTree(std::size_t shards)
-        : leaves_per_shard_(std::clamp<std::size_t>(std::bit_floor(leaves_wanted / shards), 1, 1024)),
+        : leaves_per_shard_(std::clamp<std::size_t>(std::bit_floor(target_leaves / shards), 1, 1024)),
           digests_(shards * leaves_per_shard_), sums_(shards), rebuilt_(shards),
           dirty_(std::make_unique<Flag[]>(shards * leaves_per_shard_)) {
         for (std::size_t leaf = 0; leaf < digests_.size(); ++leaf) dirty_[leaf].store(true);
@@ -101,29 +101,29 @@ public:
     // concurrently.
     //
     // u64 leaf count | bitmap of clean leaves, lowest bit first | bitmap of leaves whose digest follows | u64 digests
-    std::string text() const {
-        std::string text;
-        coding::append(text, static_cast<std::uint64_t>(leaves()));
-        append_bits(text, [this](std::size_t leaf) { return !dirty_[leaf].load(); });
-        append_bits(text, [this](std::size_t leaf) { return has_known_digest(leaf); });
+    std::string encode() const {
+        std::string encoded;
+        coding::append(encoded, static_cast<std::uint64_t>(leaves()));
+        append_bits(encoded, [this](std::size_t leaf) { return !dirty_[leaf].load(); });
+        append_bits(encoded, [this](std::size_t leaf) { return has_known_digest(leaf); });
         for (std::size_t leaf = 0; leaf < leaves(); ++leaf)
-            if (has_known_digest(leaf)) coding::append(text, digests_[leaf]);
-        return text;
+            if (has_known_digest(leaf)) coding::append(encoded, digests_[leaf]);
+        return encoded;
     }
 
-    // Returns false, and leaves every leaf dirty, if `text` does not encode a tree of this size.
-    bool read(Bytes text) noexcept {
+    // Returns false, and leaves every leaf dirty, if `encoded` does not encode a tree of this size.
+    bool decode(Bytes encoded) noexcept {
         const std::size_t head = sizeof(std::uint64_t), bits = (leaves() + 7) / 8;
-        if (text.size() < head + 2 * bits || coding::load<std::uint64_t>(text.data()) != leaves()) return false;
+        if (encoded.size() < head + 2 * bits || coding::load<std::uint64_t>(encoded.data()) != leaves()) return false;
         const auto bit = [](Bytes of, std::size_t leaf) { return (of[leaf / 8] >> leaf % 8 & 1) != 0; };
-        const Bytes clean = text.substr(head, bits), told = text.substr(head + bits, bits);
-        Bytes digests = text.substr(head + 2 * bits);
+        const Bytes clean = encoded.substr(head, bits), has_digest = encoded.substr(head + bits, bits);
+        Bytes digests = encoded.substr(head + 2 * bits);
         std::size_t expected = 0;
-        for (std::size_t leaf = 0; leaf < leaves(); ++leaf) expected += bit(told, leaf);
+        for (std::size_t leaf = 0; leaf < leaves(); ++leaf) expected += bit(has_digest, leaf);
         if (digests.size() != expected * sizeof(std::uint64_t)) return false;
         for (std::size_t leaf = 0; leaf < leaves(); ++leaf) {
             dirty_[leaf].store(!bit(clean, leaf));
-            if (!bit(told, leaf)) continue;
+            if (!bit(has_digest, leaf)) continue;
             set_digest(leaf, coding::load<std::uint64_t>(digests.data()));
             digests.remove_prefix(sizeof(std::uint64_t));
         }
@@ -131,7 +131,7 @@ public:
     }
 
 private:
-    static constexpr std::size_t leaves_wanted = std::size_t{1} << 16;
+    static constexpr std::size_t target_leaves = std::size_t{1} << 16;
     using Flag = typename Threads::template Atomic<bool>;
 
     bool has_known_digest(std::size_t leaf) const noexcept { return digests_[leaf] != 0 && !dirty_[leaf].load(); }

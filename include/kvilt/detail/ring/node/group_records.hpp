@@ -26,10 +26,10 @@ public:
 
     // A group that splits off inherits its parent's vote, position and terms. This is valid because a prefix of the
     // parent's writes is also a prefix of the writes to any subset of its shards.
-    Result<void> begin(GroupId group, GroupId former) {
+    Result<void> begin(GroupId group, GroupId parent) {
         for (const auto name_of : {vote_record, position_record, terms_record}) {
-            KVILT_TRY_ASSIGN(text, read(name_of(former)));
-            KVILT_TRY(replace(name_of(group), std::move(text)));
+            KVILT_TRY_ASSIGN(encoded, read(name_of(parent)));
+            KVILT_TRY(replace(name_of(group), std::move(encoded)));
         }
         return {};
     }
@@ -42,7 +42,7 @@ public:
     // Not durable until the engine is synced.
     Result<void> write(engine::EngineOf<P>& engine) const {
         EngineBatch records;
-        for (const auto& [name, text] : changed_) records.put_metadata(StoredKey::own(name), text);
+        for (const auto& [name, encoded] : changed_) records.put_metadata(StoredKey::own(name), encoded);
         return records.count() == 0 ? Result<void>() : write_batch(engine, records);
     }
 
@@ -51,9 +51,9 @@ private:
         const auto at = changed_.find(name);
         return at == changed_.end() ? metadata_.read_text(name) : at->second;
     }
-    Result<void> replace(const std::string& name, std::string text) {
-        KVILT_TRY_ASSIGN(present, read(name));
-        if (present != text) changed_[name] = std::move(text);
+    Result<void> replace(const std::string& name, std::string encoded) {
+        KVILT_TRY_ASSIGN(current, read(name));
+        if (current != encoded) changed_[name] = std::move(encoded);
         return {};
     }
 

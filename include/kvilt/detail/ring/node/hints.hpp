@@ -60,13 +60,13 @@ public:
                    sync_by);
     }
 
-    using MakeCell = kvilt::detail::FunctionRef<Result<Cell>(const Cell* present, std::string& scratch)>;
+    using MakeCell = kvilt::detail::FunctionRef<Result<Cell>(const Cell* current, std::string& scratch)>;
 
     // Stores the cell that make() returns, like ReplicaStore::update.
     Result<void> update(const HintKey& hint_key, MakeCell make, std::uint64_t now_us, bool sync, CellBuffer& result) {
         std::string scratch;
-        const auto choose = [&](const Cell* here, Cell& kept) -> engine::Decision {
-            KVILT_TRY_ASSIGN(cell, make(here, scratch));
+        const auto choose = [&](const Cell* existing, Cell& kept) -> engine::Decision {
+            KVILT_TRY_ASSIGN(cell, make(existing, scratch));
             result.assign(cell);
             kept = *result.cell();
             return true;
@@ -98,11 +98,11 @@ public:
     Result<void> remove_delivered(NodeId node, const Hint& hint) {
         const StoredKey stored = StoredKey::hint(node, hint.shard, hint.key);
         std::size_t bytes = 0;
-        const auto decide = [&](const Record* present, Cell& made) -> engine::Decision {
-            if (present == nullptr) return false;
-            const Cell here = unpack(present->cell).cell;
-            if (digest_of(here) != digest_of(hint.cell())) return false;
-            bytes = stored_bytes(stored, here);
+        const auto decide = [&](const Record* current, Cell& made) -> engine::Decision {
+            if (current == nullptr) return false;
+            const Cell existing = unpack(current->cell).cell;
+            if (digest_of(existing) != digest_of(hint.cell())) return false;
+            bytes = stored_bytes(stored, existing);
             metadata_.end_fallback_incarnation();
             made = Cell{.kind = Kind::tombstone};
             return true;
@@ -113,13 +113,13 @@ public:
         return {};
     }
 
-    // Calls take() for each hint for which is_stray() is true, and removes the hint.
-    Result<void> take_strays(kvilt::detail::FunctionRef<bool(NodeId, ShardId, Bytes key)> is_stray,
-                             kvilt::detail::FunctionRef<Result<void>(NodeId, const Hint&)> take) {
+    // Calls take() for each hint for which is_misaddressed() is true, and removes the hint.
+    Result<void> take_misaddressed(kvilt::detail::FunctionRef<bool(NodeId, ShardId, Bytes key)> is_misaddressed,
+                                   kvilt::detail::FunctionRef<Result<void>(NodeId, const Hint&)> take) {
         for (std::vector<std::pair<NodeId, Hint>> found;; found.clear()) {
             KVILT_TRY(walk(prefix(StoredKey::all_hints()), [&](Bytes stored, const Cell& cell) {
                 const NodeId node = StoredKey::node_of_hint(stored);
-                if (is_stray(node, StoredKey::shard_of_hint(stored), StoredKey::key_of_hint(stored)))
+                if (is_misaddressed(node, StoredKey::shard_of_hint(stored), StoredKey::key_of_hint(stored)))
                     found.emplace_back(node, hint_of(stored, cell));
                 return found.size() < 1'000;
             }));
@@ -150,20 +150,20 @@ private:
 
     // Returns a Choose function that joins `cell` with the stored hint.
     static auto joined(const Cell& cell, std::string& scratch) {
-        return [&cell, &scratch](const Cell* here, Cell& kept) -> engine::Decision {
+        return [&cell, &scratch](const Cell* existing, Cell& kept) -> engine::Decision {
             kept = cell;
-            if (here == nullptr || C::covers(cell, *here)) return true;
-            if (C::covers(*here, cell)) return false;
-            kept = C::join(*here, cell, scratch);
+            if (existing == nullptr || C::covers(cell, *existing)) return true;
+            if (C::covers(*existing, cell)) return false;
+            kept = C::join(*existing, cell, scratch);
             return true;
         };
     }
 
-    using Choose = kvilt::detail::FunctionRef<engine::Decision(const Cell* here, Cell& kept)>;
+    using Choose = kvilt::detail::FunctionRef<engine::Decision(const Cell* existing, Cell& kept)>;
 
-    Result<void> put(const HintKey& hint_key, std::uint64_t now_us, bool sync, std::size_t bytes_about, Choose choose,
-                     std::size_t bytes_max, engine::SyncBy sync_by = engine::SyncBy::commit) {
-        if (bytes_.load() > bytes_max || bytes_max - bytes_.load() < bytes_about) {
+    Result<void> put(const HintKey& hint_key, std::uint64_t now_us, bool sync, std::size_t estimated_bytes,
+                     Choose choose, std::size_t bytes_max, engine::SyncBy sync_by = engine::SyncBy::commit) {
+        if (bytes_.load() > bytes_max || bytes_max - bytes_.load() < estimated_bytes) {
             dropped_.fetch_add(1);
             return failure(Errc::full, "store hint",
                            "this node's hint storage is full: start the nodes that are down, or raise hint_bytes_max");
@@ -172,15 +172,15 @@ private:
         std::size_t before = 0;
         std::size_t after = 0;
         std::string scratch;
-        const auto decide = [&](const Record* present, Cell& made) -> engine::Decision {
-            const TimedCell here = present == nullptr ? TimedCell{{}, now_us} : unpack(present->cell);
+        const auto decide = [&](const Record* current, Cell& made) -> engine::Decision {
+            const TimedCell existing = current == nullptr ? TimedCell{{}, now_us} : unpack(current->cell);
             KVILT_TRY(metadata_.admit(hint_key.fence_epoch));
-            before = present == nullptr ? 0 : stored_bytes(stored, here.cell);
+            before = current == nullptr ? 0 : stored_bytes(stored, existing.cell);
             Cell kept;
-            KVILT_TRY_ASSIGN(wanted, choose(present == nullptr ? nullptr : &here.cell, kept));
+            KVILT_TRY_ASSIGN(wanted, choose(current == nullptr ? nullptr : &existing.cell, kept));
             if (!wanted) return false;
             after = stored_bytes(stored, kept);
-            made = pack(kept, std::min(here.since_us, now_us), scratch);
+            made = pack(kept, std::min(existing.since_us, now_us), scratch);
             return true;
         };
         KVILT_TRY_ASSIGN(written, updater_.update_cold(stored, {.sync = sync}, decide, sync_by));

@@ -18,9 +18,9 @@ namespace kvilt::cluster {
 // Returns the member table that the node has recorded, if any, or Errc::corruption if it is malformed.
 template <class P>
 Result<std::optional<MemberTable>> read_member_table(const BasicNodeMetadata<P>& metadata) {
-    KVILT_TRY_ASSIGN(text, metadata.read_text("members"));
-    if (text.empty()) return std::optional<MemberTable>();
-    auto table = MemberTable::read(text);
+    KVILT_TRY_ASSIGN(encoded, metadata.read_text("members"));
+    if (encoded.empty()) return std::optional<MemberTable>();
+    auto table = MemberTable::decode(encoded);
     if (!table) return failure(Errc::corruption, "open node", "the stored member table is malformed");
     return table;
 }
@@ -63,7 +63,7 @@ public:
         KVILT_TRY_ASSIGN(own, read_member_table(metadata_));
         KVILT_TRY_ASSIGN(received, metadata_.read("received"));
         received_version_ = received;
-        if (own && !placement_.accepts(*own)) return of_another_ring();
+        if (own && !placement_.accepts(*own)) return wrong_ring_error();
         if (own) placement_.adopt(*own);
         replica_store_.follow(placement_.splits());
         const MemberTable table = placement_.members();
@@ -79,21 +79,21 @@ public:
 
     // Returns this node's recorded table, encoded. Empty if there is none, or if the placement is shared and this node
     // has not recorded its table yet.
-    std::string table_text() const {
+    std::string encoded_table() const {
         const bool recorded = placement_.members_version() != 0 && version_ == placement_.placement_version();
-        return recorded ? placement_.members().text() : std::string();
+        return recorded ? placement_.members().encode() : std::string();
     }
 
     // Durably records the table and applies it. Shards that the node is about to receive are emptied first, because
     // they could still hold an old value whose tombstone has since been purged.
     Result<void> adopt(const MemberTable& table, std::uint64_t now_us) {
-        if (!placement_.accepts(table)) return of_another_ring();
+        if (!placement_.accepts(table)) return wrong_ring_error();
         replica_store_.follow(placement_.splits()); // another node of this process may have changed the placement
         KVILT_TRY_ASSIGN(own, read_member_table(metadata_));
         const std::size_t shards_before = own ? own->shards() : table.shards() - table.splits.size();
         const auto held = [&](ShardId shard) {
             const ShardId before = table.origin(shard, shards_before);
-            return own ? own->holds(before, self_) : placement_.was_first_replica(before, self_);
+            return own ? own->holds(before, self_) : placement_.was_initial_replica(before, self_);
         };
         for (const ShardMove& move : table.moves)
             if (move.to == self_ && !held(move.shard))
@@ -102,7 +102,7 @@ public:
         for (ShardId shard = 0; shard < table.shards(); ++shard)
             if (!table.holds(shard, self_) && (shard >= shards_before || held(shard))) given_up.push_back(shard);
         if constexpr (has_groups) KVILT_TRY(enter_groups(table, own ? &*own : nullptr, held));
-        KVILT_TRY(metadata_.write_own("members", table.text()));
+        KVILT_TRY(metadata_.write_own("members", table.encode()));
         KVILT_TRY(metadata_.set_fence_epoch(table.version));
         KVILT_TRY(metadata_.make_durable());
         given_up_.insert(given_up_.end(), given_up.begin(), given_up.end());
@@ -123,9 +123,9 @@ public:
     // Returns whether this node may lack data of the shard, and so must not serve it.
     [[gnu::always_inline]] bool lacks(ShardId shard) const noexcept {
         if constexpr (has_groups)
-            return !moves_.empty() && is_received(shard);
+            return !moves_.empty() && is_incoming(shard);
         else
-            return receives_.load(std::memory_order_acquire) && is_received(shard);
+            return receives_.load(std::memory_order_acquire) && is_incoming(shard);
     }
     bool receives() const noexcept { return receives_.load(std::memory_order_acquire); }
     const std::vector<ShardMove>& received_moves() const noexcept { return moves_; }
@@ -166,11 +166,11 @@ private:
         return records.write(replica_store_.engine());
     }
 
-    static Result<void> of_another_ring() {
+    static Result<void> wrong_ring_error() {
         return failure(Errc::incompatible, "adopt members", "the member table belongs to another ring");
     }
 
-    bool is_received(ShardId shard) const noexcept {
+    bool is_incoming(ShardId shard) const noexcept {
         const auto at = std::lower_bound(moves_.begin(), moves_.end(), shard,
                                          [](const ShardMove& move, ShardId wanted) { return move.shard < wanted; });
         return at != moves_.end() && at->shard == shard;
@@ -194,10 +194,10 @@ private:
     // another shard.
     Result<void> readdress_hints(const MemberTable& table, std::uint64_t now_us) {
         const std::uint64_t fence_epoch = metadata_.fence_epoch();
-        const auto is_stray = [&](NodeId node, ShardId shard, Bytes key) {
+        const auto is_misaddressed = [&](NodeId node, ShardId shard, Bytes key) {
             return !table.is_replica(shard, node) || (!table.splits.empty() && placement_.shard_of(key) != shard);
         };
-        return hints_.take_strays(is_stray, [&](NodeId node, const Hint& hint) -> Result<void> {
+        return hints_.take_misaddressed(is_misaddressed, [&](NodeId node, const Hint& hint) -> Result<void> {
             const ShardId shard = placement_.shard_of(hint.key);
             const bool stays = table.is_replica(shard, node);
             for (const NodeId replica : table.replicas_of(shard)) {

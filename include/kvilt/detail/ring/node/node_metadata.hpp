@@ -42,7 +42,7 @@ public:
     // a replacement for another disk.
     Result<void> open(const Environment& environment) {
         Random& random = *environment.random;
-        KVILT_TRY_ASSIGN(life, read("incarnation"));
+        KVILT_TRY_ASSIGN(last_incarnation, read("incarnation"));
         KVILT_TRY_ASSIGN(fence_epoch, read("era"));
         KVILT_TRY_ASSIGN(time, read("time"));
         fence_epoch_.store(fence_epoch);
@@ -50,13 +50,14 @@ public:
         KVILT_TRY_ASSIGN(closed, read("closed"));
         closed_cleanly_ = P::on_disk && closed == 1;
         KVILT_TRY_ASSIGN(ended, read("ended"));
-        lost_nothing_ = closed_cleanly_ || (ended != 0 && ended == end_of_run(*environment.clock, life));
-        is_first_run_ = life == 0;
+        lost_nothing_ = closed_cleanly_ || (ended != 0 && ended == end_of_run(*environment.clock, last_incarnation));
+        is_first_run_ = last_incarnation == 0;
         const std::uint64_t fresh = (random.next() >> 34) + 1; // leaves room to count up below 2^31
         KVILT_TRY_ASSIGN(borrowed, read("borrowed"));
         fallback_incarnation_.store(borrowed == 0 ? (random.next() >> 34) + 1 : borrowed);
         fallback_incarnation_max_.store(fallback_incarnation_.load());
-        incarnation_ = static_cast<std::uint32_t>(life == 0 || !P::on_disk ? fresh : life + 1 - closed);
+        incarnation_ =
+            static_cast<std::uint32_t>(last_incarnation == 0 || !P::on_disk ? fresh : last_incarnation + 1 - closed);
         KVILT_TRY(write("closed", 0));
         return write("incarnation", incarnation_);
     }
@@ -150,14 +151,14 @@ public:
 
     // Call this and end_fallback_incarnation() under the engine's writer lock. Returns Errc::unavailable if the
     // reserved numbers are exhausted.
-    Result<void> take_fallback_incarnation(std::uint32_t& life) {
+    Result<void> take_fallback_incarnation(std::uint32_t& taken) {
         if (fallback_incarnation_ended_) {
             if (fallback_incarnation_.load() == fallback_incarnation_max_.load())
                 return failure(Errc::unavailable, "write", "hints are being delivered: try again");
             fallback_incarnation_.fetch_add(1);
             fallback_incarnation_ended_ = false;
         }
-        life = std::uint32_t{1} << 31 | static_cast<std::uint32_t>(fallback_incarnation_.load());
+        taken = std::uint32_t{1} << 31 | static_cast<std::uint32_t>(fallback_incarnation_.load());
         return {};
     }
     void end_fallback_incarnation() noexcept { fallback_incarnation_ended_ = true; }

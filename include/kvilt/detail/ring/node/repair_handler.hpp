@@ -42,13 +42,13 @@ public:
         case MessageKind::exchange:
             return exchange(request, reply, sink);
         case MessageKind::list_tombstones:
-            return erased(request, reply, sink);
+            return list_tombstones(request, reply, sink);
         case MessageKind::confirm_tombstones:
-            return confirm(request, reply, sink);
+            return confirm_tombstones(request, reply, sink);
         case MessageKind::fence:
             return fence(request, reply, sink);
         case MessageKind::drop_tombstones:
-            KVILT_TRY(forget(request));
+            KVILT_TRY(drop_tombstones(request));
             sink.reply(reply);
             return {};
         default:
@@ -73,11 +73,11 @@ private:
                                                     : payload::decode_numbers<ShardId>(request.context);
         for (const ShardId shard : common)
             if (shard >= coordinator_.placement().shards()) return malformed_message();
-        KVILT_TRY_ASSIGN(text,
+        KVILT_TRY_ASSIGN(encoded,
                          request.kind == MessageKind::digests
                              ? comparer_.digests(common, request.tree_level, request.payload)
                              : comparer_.key_digests(common, payload::decode_numbers<std::uint32_t>(request.payload)));
-        reply.payload = text;
+        reply.payload = encoded;
         sink.reply(reply);
         return {};
     }
@@ -135,7 +135,7 @@ private:
     }
 
     // Lists a shard's purgeable cells. Expired values are converted to tombstones first.
-    Result<void> erased(const Message& request, Message& reply, ReplySink& sink) {
+    Result<void> list_tombstones(const Message& request, Message& reply, ReplySink& sink) {
         std::string key_digests;
         std::string expired, scratch;
         const Deadline now = coordinator_.uses_ttls() ? coordinator_.wall_us() : 0;
@@ -144,7 +144,7 @@ private:
                 cell = *tombstone;
                 payload::append_cell(expired, request.shard, key, cell);
             }
-            if (!ReplicaStore<P>::can_forget(cell)) return true;
+            if (!ReplicaStore<P>::is_purgeable(cell)) return true;
             payload::append_key_digest(key_digests, request.shard, key, digest_of(cell));
             reply.latest_time = std::max(reply.latest_time, C::time(cell));
             return true;
@@ -157,7 +157,7 @@ private:
 
     // Confirms the listed cells that this node also has. If it still has the value from which an expiry tombstone was
     // made, it adopts the tombstone regardless of its own clock.
-    Result<void> confirm(const Message& request, Message& reply, ReplySink& sink) {
+    Result<void> confirm_tombstones(const Message& request, Message& reply, ReplySink& sink) {
         std::string same;
         std::string expired, scratch;
         Result<bool> found = true;
@@ -198,7 +198,7 @@ private:
         return {};
     }
 
-    Result<void> forget(const Message& request) {
+    Result<void> drop_tombstones(const Message& request) {
         Result<void> result;
         payload::for_each_key_digest(request.payload, [&](const payload::KeyDigest& of) {
             if (result) result = replica_store_.forget(of.shard, of.key, of.digest, request.new_fence_epoch);

@@ -66,14 +66,14 @@ public:
         KVILT_TRY(metadata_.reserve_time(time, time_step));
         const std::size_t leaf = tree_.prefetch(shard, key);
         std::string scratch;
-        const auto join = [&](const Record* present, Cell& made) __attribute__((always_inline)) -> engine::Decision {
+        const auto join = [&](const Record* current, Cell& made) __attribute__((always_inline)) -> engine::Decision {
             KVILT_TRY(metadata_.admit(fence_epoch));
             newest_ = std::max(newest_, time);
             made = cell;
-            if (present == nullptr) return true;
-            const Cell& here = present->cell;
-            if (C::covers(here, cell)) return false;
-            if (!C::covers(cell, here)) made = C::join(here, cell, scratch);
+            if (current == nullptr) return true;
+            const Cell& existing = current->cell;
+            if (C::covers(existing, cell)) return false;
+            if (!C::covers(cell, existing)) made = C::join(existing, cell, scratch);
             return true;
         };
         const bool syncs = sync_by == engine::SyncBy::commit && begin_synced(sync, leaf);
@@ -104,9 +104,9 @@ public:
     Result<bool> update(ShardId shard, Bytes key, Make make, bool sync, CellBuffer& result, std::uint64_t fence_epoch,
                         engine::SyncBy sync_by = engine::SyncBy::commit) {
         std::string scratch;
-        const auto decide = [&](const Record* present, Cell& made) -> engine::Decision {
+        const auto decide = [&](const Record* current, Cell& made) -> engine::Decision {
             KVILT_TRY(metadata_.admit(fence_epoch));
-            KVILT_TRY_ASSIGN(cell, make(present == nullptr ? nullptr : &present->cell, scratch));
+            KVILT_TRY_ASSIGN(cell, make(current == nullptr ? nullptr : &current->cell, scratch));
             result.assign(cell);
             made = *result.cell();
             return true;
@@ -125,9 +125,9 @@ public:
         const bool syncs = P::durable && engine_.syncs({.sync = sync});
         if (syncs) unsynced_.begin(Unsynced::every_slot);
         Result<void> written = write_many();
-        auto safe = sync_if_needed(sync);
+        auto synced = sync_if_needed(sync);
         if (syncs) end_synced(Unsynced::every_slot);
-        return written ? std::move(safe) : std::move(written);
+        return written ? std::move(synced) : std::move(written);
     }
 
     // Call after a read whose result must survive power loss. Syncs if a durable write to this key is still in
@@ -151,7 +151,7 @@ public:
 
     // Returns whether `cell` is a tombstone that can be purged, or has a stamp that can be pruned, once all replicas
     // have the same cell.
-    static bool can_forget(const Cell& cell) {
+    static bool is_purgeable(const Cell& cell) {
         if (C::values(cell) == 0) return true;
         if constexpr (prunes<C>)
             return C::needs_pruning(cell);
@@ -163,11 +163,11 @@ public:
     // must have confirmed it, after every node had entered `fence_epoch`.
     Result<void> forget(ShardId shard, Bytes key, std::uint64_t digest, std::uint64_t fence_epoch) {
         std::string scratch;
-        const auto decide = [&](const Record* present, Cell& made) -> engine::Decision {
-            if (present == nullptr || digest_of(present->cell) != digest) return false;
+        const auto decide = [&](const Record* current, Cell& made) -> engine::Decision {
+            if (current == nullptr || digest_of(current->cell) != digest) return false;
             made = Cell{.kind = Kind::tombstone};
             if constexpr (prunes<C>)
-                if (C::values(present->cell) != 0) made = pruned(present->cell, fence_epoch, scratch);
+                if (C::values(current->cell) != 0) made = pruned(current->cell, fence_epoch, scratch);
             return true;
         };
         KVILT_TRY_ASSIGN(gone, updater_.update_cold(stored(shard, key), {}, decide));
@@ -177,21 +177,21 @@ public:
 
     // Removes all data of a shard that this node does not replicate.
     Result<void> erase_shard(ShardId shard) {
-        constexpr std::size_t keys_at_once = 1'000;
-        const auto erase = [](const Record* present, Cell& made) -> engine::Decision {
+        constexpr std::size_t keys_per_batch = 1'000;
+        const auto erase = [](const Record* current, Cell& made) -> engine::Decision {
             made = Cell{.kind = Kind::tombstone};
-            return present != nullptr;
+            return current != nullptr;
         };
         for (std::vector<std::string> keys;; keys.clear()) {
             KVILT_TRY(walk(shard, {}, false, [&](Bytes key, const Cell&) {
                 keys.emplace_back(key);
-                return keys.size() < keys_at_once;
+                return keys.size() < keys_per_batch;
             }));
             for (const std::string& key : keys) {
                 KVILT_TRY(updater_.update_cold(stored(shard, key), {}, erase, engine::SyncBy::caller));
                 tree_.mark_dirty(shard, key);
             }
-            if (keys.size() < keys_at_once) return {};
+            if (keys.size() < keys_per_batch) return {};
         }
     }
 

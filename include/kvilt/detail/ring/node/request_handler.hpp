@@ -39,7 +39,7 @@ public:
     [[gnu::always_inline]] Result<void> admit(const Message& request) const {
         if (is_current(request)) [[likely]]
             return {};
-        return why_refused(request);
+        return rejection_reason(request);
     }
 
     void count_failed_write(const Message& request, const Error& error) noexcept {
@@ -74,7 +74,7 @@ private:
         return request.placement_version == members_.version() &&
                (request.fence_epoch >= metadata_.fence_epoch() || request.kind == MessageKind::fence);
     }
-    [[gnu::noinline]] Result<void> why_refused(const Message& request) const {
+    [[gnu::noinline]] Result<void> rejection_reason(const Message& request) const {
         if (request.placement_version != members_.version())
             return failure(Errc::unavailable, "serve", "the sender has a different version of the shard placement");
         return metadata_.admit(request.fence_epoch);
@@ -82,7 +82,7 @@ private:
 
     [[gnu::always_inline]] Result<void> handle_admitted(const Message& request, Message& reply, ReplySink& sink) {
         if (!is_current(request)) [[unlikely]]
-            return changes_members(request) ? change_members(request, reply, sink) : why_refused(request);
+            return changes_members(request) ? change_members(request, reply, sink) : rejection_reason(request);
         switch (request.kind) {
         case MessageKind::read:
             return read(request, reply, sink);
@@ -92,12 +92,12 @@ private:
             sink.reply(reply);
             return {};
         default:
-            return handle_rare(request, reply, sink);
+            return handle_cold(request, reply, sink);
         }
     }
 
     // Handles requests that are off the hot path.
-    Result<void> handle_rare(const Message& request, Message& reply, ReplySink& sink) {
+    Result<void> handle_cold(const Message& request, Message& reply, ReplySink& sink) {
         switch (request.kind) {
         case MessageKind::update:
             return update(request, reply, sink);
@@ -108,7 +108,7 @@ private:
             return change_members(request, reply, sink);
         case MessageKind::list_tombstones:
         case MessageKind::confirm_tombstones:
-            if (lacks_data(request)) return still_receives();
+            if (lacks_data(request)) return still_receiving_error();
             [[fallthrough]];
         default:
             return repair_.handle(request, reply, sink);
@@ -118,26 +118,26 @@ private:
     // A corrupt cell produces an error and is never sent. With `sync`, the cell is made durable before it is sent.
     [[gnu::always_inline]] Result<void> read(const Message& request, Message& reply, ReplySink& sink) {
         if (lacks_data(request)) [[unlikely]]
-            return still_receives();
+            return still_receiving_error();
         bool replied = false;
-        Result<void> safe;
+        Result<void> synced;
         const auto answer = [&](const Cell& cell) {
             replied = true;
-            if (request.sync && !(safe = replica_store_.sync_before_read(request.shard, request.key))) return;
+            if (request.sync && !(synced = replica_store_.sync_before_read(request.shard, request.key))) return;
             reply.cell = cell;
             sink.reply(reply); // inside the callback, while the bytes are valid
         };
         KVILT_TRY(request.hinted_for == no_node ? replica_store_.read(request.shard, request.key, answer)
                                                 : hints_.read(request.hinted_for, request.shard, request.key, answer));
         if (!replied) sink.reply(reply);
-        return safe;
+        return synced;
     }
 
     // Until this node has received a shard, it accepts writes to it but serves no reads.
     [[gnu::always_inline]] bool lacks_data(const Message& request) const noexcept {
         return members_.lacks(request.shard) && request.hinted_for == no_node;
     }
-    [[gnu::noinline]] static Result<void> still_receives() {
+    [[gnu::noinline]] static Result<void> still_receiving_error() {
         return failure(Errc::unavailable, "serve", "this node is still receiving the shard");
     }
 
@@ -149,10 +149,10 @@ private:
     [[gnu::always_inline]] Result<void> write(const HintKey& to, const Cell& cell, const Message& request) {
         KVILT_TRY(check_stamp<C>(cell));
         KVILT_TRY(coordinator_.observe(C::time(cell)));
-        const bool safe = P::durable && request.sync;
+        const bool must_sync = P::durable && request.sync;
         if (to.node != no_node && to.node != coordinator_.self())
-            return hints_.store_hint(to, cell, coordinator_.wall_us(), safe, sync_by(request));
-        KVILT_TRY_ASSIGN(fresh, replica_store_.write(to.shard, to.key, cell, safe, to.fence_epoch));
+            return hints_.store_hint(to, cell, coordinator_.wall_us(), must_sync, sync_by(request));
+        KVILT_TRY_ASSIGN(fresh, replica_store_.write(to.shard, to.key, cell, must_sync, to.fence_epoch));
         if (!fresh) superseded_writes_.fetch_add(1);
         return {};
     }
@@ -161,7 +161,7 @@ private:
     // has delivered them.
     Result<void> update(const Message& request, Message& reply, ReplySink& sink) {
         if (lacks_data(request)) [[unlikely]]
-            return still_receives();
+            return still_receiving_error();
         if constexpr (C::needs_current_value && P::Threads::many && P::on_disk)
             if (request.dry_run) [[unlikely]] {
                 constexpr std::size_t new_stamp_bytes = 64;
@@ -170,32 +170,33 @@ private:
             }
         if (request.dry_run) return sink.reply(reply), Result<void>();
         CellBuffer result;
-        const bool safe = P::durable && request.sync;
+        const bool must_sync = P::durable && request.sync;
         WriteStamp stamp = coordinator_.stamp();
         stamp.deadline = request.deadline;
         [[maybe_unused]] std::string unexpired_bytes;
-        const auto make = [&](const Cell* present, std::string& scratch) -> Result<Cell> {
+        const auto make = [&](const Cell* current, std::string& scratch) -> Result<Cell> {
             [[maybe_unused]] Cell unexpired;
             if constexpr (expires_without_leader<C>) // expired siblings must not count toward the limits of a key
-                if (present != nullptr && coordinator_.uses_ttls())
-                    if (const Deadline now = coordinator_.wall_us(); C::deadline(*present) <= now) {
-                        unexpired = C::expired(*present, now, unexpired_bytes);
-                        present = &unexpired;
+                if (current != nullptr && coordinator_.uses_ttls())
+                    if (const Deadline now = coordinator_.wall_us(); C::deadline(*current) <= now) {
+                        unexpired = C::expired(*current, now, unexpired_bytes);
+                        current = &unexpired;
                     }
             if constexpr (!requires { typename C::Clock; })
                 stamp.time = metadata_.writes(); // this number never decreases
             stamp.fence_epoch = metadata_.fence_epoch();
             if (request.hinted_for != no_node) KVILT_TRY(metadata_.take_fallback_incarnation(stamp.incarnation));
-            return C::write(present, request.context, stamp, request.write_kind, request.payload, scratch);
+            return C::write(current, request.context, stamp, request.write_kind, request.payload, scratch);
         };
         if (request.hinted_for == no_node) {
-            reply.sync_deferred = request.sync_deferred && P::durable && replica_store_.engine().syncs({.sync = safe});
-            KVILT_TRY(replica_store_.update(request.shard, request.key, make, safe, result, request.fence_epoch,
+            reply.sync_deferred =
+                request.sync_deferred && P::durable && replica_store_.engine().syncs({.sync = must_sync});
+            KVILT_TRY(replica_store_.update(request.shard, request.key, make, must_sync, result, request.fence_epoch,
                                             sync_by(reply)));
         } else {
             KVILT_TRY(metadata_.reserve_fallback_incarnations());
             KVILT_TRY(hints_.update({request.hinted_for, request.shard, request.key, request.fence_epoch}, make,
-                                    coordinator_.wall_us(), safe, result));
+                                    coordinator_.wall_us(), must_sync, result));
         }
         reply.cell = result.cell();
         sink.reply(reply);
@@ -204,7 +205,7 @@ private:
 
     Result<void> page(const Message& request, Message& reply, ReplySink& sink) {
         if (lacks_data(request)) [[unlikely]]
-            return still_receives();
+            return still_receiving_error();
         std::string cells;
         KVILT_TRY_ASSIGN(
             more, replica_store_.read_page(request.shard, request.key, request.reverse, request.page_bytes, cells));
@@ -232,16 +233,16 @@ private:
             return failure(Errc::unavailable, "change members",
                            "a concurrent membership change or fence took precedence: try again");
         KVILT_TRY(repair_.adopt_times(request));
-        std::string text;
+        std::string encoded;
         if constexpr (Members::has_table) {
             if (request.kind == MessageKind::adopt_members) {
-                const auto table = MemberTable::read(request.payload);
+                const auto table = MemberTable::decode(request.payload);
                 if (!table || table->version != request.new_fence_epoch) return malformed_message();
                 if (request.new_fence_epoch != metadata_.fence_epoch())
                     KVILT_TRY(members_.adopt(*table, coordinator_.wall_us()));
             } else {
                 KVILT_TRY(metadata_.set_fence_epoch(request.new_fence_epoch));
-                text = members_.table_text();
+                encoded = members_.encoded_table();
                 reply.received_version = members_.received_version();
                 reply.has_hints = hints_.count() != 0;
             }
@@ -249,7 +250,7 @@ private:
         members_changed_by_ = again;
         coordinator_.learn_fence_epoch(request.new_fence_epoch);
         const std::string time = coordinator_.encode_latest_time();
-        reply.payload = text;
+        reply.payload = encoded;
         reply.context = time;
         sink.reply(reply);
         return {};

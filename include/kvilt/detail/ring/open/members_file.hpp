@@ -25,9 +25,9 @@ public:
     // Returns the file that a departing node leaves in its directory, unless that directory is below the store's. If
     // the store's directory is lost, the file leads from the departed nodes to the current ones. Its checksum is seeded
     // with the store's path, so it is invalid for a store elsewhere.
-    KVILT_DECL static MembersFile of_former_node(FileSystem& files, const std::string& directory,
-                                                 const std::string& store);
-    static bool is_its_name(const std::string& name) noexcept { return name.starts_with(prefix); }
+    KVILT_DECL static MembersFile for_departed_node(FileSystem& files, const std::string& directory,
+                                                    const std::string& store);
+    static bool matches_file_name(const std::string& name) noexcept { return name.starts_with(prefix); }
 
     // Returns the latest readable table, if there is one.
     KVILT_DECL Result<std::optional<MemberTable>> read() const;
@@ -35,7 +35,7 @@ public:
     KVILT_DECL Result<void> write(const MemberTable& table) const;
 
     static std::string name_of(const MemberTable& table) { return prefix + std::to_string(table.version); }
-    KVILT_DECL static std::string text_of(const MemberTable& table, std::uint64_t seed = 0);
+    KVILT_DECL static std::string encode(const MemberTable& table, std::uint64_t seed = 0);
 
 private:
     static constexpr const char* prefix = "MEMBERS-";

@@ -33,8 +33,8 @@ public:
     // Converts a user-supplied directory to the form kept in the member table: absolute, or relative to the store's
     // directory if it lies below it. The ring then finds its nodes from any working directory, and nodes below the
     // store's directory follow it when it is moved or copied.
-    KVILT_DECL std::string kept_path(const std::string& of_user) const;
-    KVILT_DECL NodeList with_kept_paths(const NodeList& of_user) const;
+    KVILT_DECL std::string stored_path(const std::string& given) const;
+    KVILT_DECL NodeList with_stored_paths(const NodeList& given) const;
 
     template <class Placement>
     void follow(const Placement& placement) {
@@ -48,12 +48,12 @@ public:
     // left the ring, so the placement adopts the latest table that departed nodes left behind. Returns the path of that
     // table's file, or an empty string.
     template <class Placement>
-    std::string follow_former_nodes(Placement& placement) {
+    std::string follow_departed_nodes(Placement& placement) {
         std::string found;
         for (bool again = true; std::exchange(again, false);) {
             follow(placement);
             for (const std::string& directory : paths_) {
-                const auto table = MembersFile::of_former_node(*files_, directory, store_).read();
+                const auto table = MembersFile::for_departed_node(*files_, directory, store_).read();
                 if (!table || !*table || !placement.accepts(**table)) continue;
                 if ((*table)->version <= placement.members_version()) continue;
                 placement.adopt(**table);

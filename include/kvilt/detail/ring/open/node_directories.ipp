@@ -10,16 +10,16 @@ KVILT_DECL std::string NodeDirectories::path_of(NodeId node, const NodeSpec& spe
     return spec.directory.starts_with("./") ? store_ + spec.directory.substr(1) : spec.directory;
 }
 
-KVILT_DECL std::string NodeDirectories::kept_path(const std::string& of_user) const {
-    std::string path = files_->absolute(of_user);
+KVILT_DECL std::string NodeDirectories::stored_path(const std::string& given) const {
+    std::string path = files_->absolute(given);
     const bool below = is_within(path, store_) && path.size() > store_.size() + 1;
     return below ? "." + path.substr(store_.size()) : path;
 }
 
-KVILT_DECL NodeList NodeDirectories::with_kept_paths(const NodeList& of_user) const {
-    std::vector<NodeSpec> nodes(of_user.begin(), of_user.end());
+KVILT_DECL NodeList NodeDirectories::with_stored_paths(const NodeList& given) const {
+    std::vector<NodeSpec> nodes(given.begin(), given.end());
     for (NodeSpec& node : nodes)
-        if (!node.directory.empty()) node.directory = kept_path(node.directory);
+        if (!node.directory.empty()) node.directory = stored_path(node.directory);
     return NodeList(std::move(nodes));
 }
 
@@ -44,7 +44,7 @@ KVILT_DECL Result<bool> NodeDirectories::is_free(NodeId node) const {
     if (!there) return true;
     KVILT_TRY_ASSIGN(names, files_->list(of(node)));
     return std::all_of(names.begin(), names.end(), [](const std::string& name) {
-        return MembersFile::is_its_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
+        return MembersFile::matches_file_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
                name == "LOCK" ||     // left in an empty directory by a failed open
                name == "lost+found"; // at the root of a disk
     });
@@ -77,14 +77,14 @@ KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node) const {
 KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node, const MemberTable& table) const {
     KVILT_TRY(remove_files(node));
     if (table.members[node.number].spec.directory.empty()) return {};
-    return MembersFile::of_former_node(*files_, of(node), store_).write(table);
+    return MembersFile::for_departed_node(*files_, of(node), store_).write(table);
 }
 
 KVILT_DECL bool NodeDirectories::is_file_of_node(const std::string& name) noexcept {
     for (const char* begin : {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK",
                               "LINEAGE", "ballast", "latency-probe"})
         if (name.starts_with(begin)) return true;
-    return MembersFile::is_its_name(name) || name.starts_with(engine::NodeOwner::file_name);
+    return MembersFile::matches_file_name(name) || name.starts_with(engine::NodeOwner::file_name);
 }
 
 } // namespace kvilt::cluster

@@ -46,8 +46,8 @@ public:
     // Returns whether the ring can open with a node marked down after this error. A new ring needs all of its nodes.
     bool can_go_on_without(const Error& why) const noexcept {
         const Errc code = why.code;
-        return exists_already_ && (code == Errc::corruption || code == Errc::io || code == Errc::full ||
-                                   code == Errc::not_found || code == Errc::read_only);
+        return ring_exists_ && (code == Errc::corruption || code == Errc::io || code == Errc::full ||
+                                code == Errc::not_found || code == Errc::read_only);
     }
 
     std::vector<std::unique_ptr<Engine>> take_engines() noexcept { return std::move(engines_); }
@@ -60,7 +60,7 @@ public:
             auto made = engine::Manifest::create(disk_.environment, disk_.directory, {.formats = options_.formats});
             if (!made) return std::unexpected(std::move(made).error());
             disk_.manifest = std::move(*made);
-            exists_already_ = true;
+            ring_exists_ = true;
         }
         return {};
     }
@@ -103,7 +103,7 @@ public:
         if constexpr (P::tables && P::durable)
             if (options.log.spare_bytes_max != 0) options.reserve_users = reserve_users_;
         if constexpr (P::on_disk) {
-            if (fresh && exists_already_) KVILT_TRY(directories_.check_parent(node));
+            if (fresh && ring_exists_) KVILT_TRY(directories_.check_parent(node));
             KVILT_TRY(check_not_hung(node));
             KVILT_TRY(directories_.owner(node).check());
             Environment environment = disk_.environment;
@@ -145,10 +145,10 @@ public:
 
     const std::string& directory_of(NodeId node) const noexcept { return directories_.of(node); }
 
-    // Call for each user-supplied directory. See NodeDirectories::kept_path().
+    // Call for each user-supplied directory. See NodeDirectories::stored_path().
     void keep_path(NodeSpec& spec) const {
         if constexpr (P::on_disk)
-            if (!spec.directory.empty()) spec.directory = directories_.kept_path(spec.directory);
+            if (!spec.directory.empty()) spec.directory = directories_.stored_path(spec.directory);
     }
     // Returns whether the default directory for this node number overlaps another member's directory.
     bool is_taken(NodeId node, const PlacementBase& placement) {
@@ -234,8 +234,9 @@ protected:
         std::uint32_t first = 0;
         while (!placement.is_member(NodeId{first})) ++first;
         Error why = *down_reason_[first];
-        if (!left_behind_.empty())
-            why.subject += "; " + left_behind_ + " lists the nodes of this ring: remove it to create a new ring";
+        if (!departed_members_file_.empty())
+            why.subject +=
+                "; " + departed_members_file_ + " lists the nodes of this ring: remove it to create a new ring";
         return std::unexpected(std::move(why));
     }
 
@@ -272,8 +273,8 @@ protected:
     Result<void> begin_generations() {
         for (std::uint32_t node = 0; node < engines_.size(); ++node) {
             if (engines_[node] == nullptr) continue;
-            if (auto present = ring_identity_->check_current(NodeId{node}); !present) {
-                down_reason_[node] = std::move(present).error();
+            if (auto current = ring_identity_->check_current(NodeId{node}); !current) {
+                down_reason_[node] = std::move(current).error();
                 engines_[node].reset();
             }
         }
@@ -296,8 +297,8 @@ protected:
     NodeDirectories directories_{};
     std::shared_ptr<NodeDisks> disks_{}; // null unless the ring isolates its disks
     std::shared_ptr<engine::ReserveUsers> reserve_users_ = std::make_shared<engine::ReserveUsers>(0U);
-    std::string left_behind_{};                   // see NodeDirectories::follow_former_nodes
-    bool exists_already_ = false;                 // the ring is not new
+    std::string departed_members_file_{};         // see NodeDirectories::follow_departed_nodes
+    bool ring_exists_ = false;                    // the ring is not new
     std::optional<RingIdentity> ring_identity_{}; // only for rings on disk
     std::vector<std::unique_ptr<Engine>> engines_{};
     std::vector<std::optional<Error>> down_reason_{};
@@ -321,14 +322,14 @@ private:
             down_reason_[node.number] = Error{Errc::not_found, 0, "open node", "the node has left the ring"};
             return {};
         }
-        auto engine = open_engine(node, !exists_already_);
+        auto engine = open_engine(node, !ring_exists_);
         if (!engine) {
             if (!can_go_on_without(engine.error())) return std::unexpected(std::move(engine).error());
             down_reason_[node.number] = std::move(engine).error();
             return {};
         }
         NodeMetadata<P> metadata(**engine);
-        if (!exists_already_) KVILT_TRY(metadata.set_complete()); // a new ring has no data to miss
+        if (!ring_exists_) KVILT_TRY(metadata.set_complete()); // a new ring has no data to miss
         KVILT_TRY_ASSIGN(is_complete, metadata.is_complete());
         if constexpr (P::tables && P::durable) flush_short_runs(**engine);
         if (is_complete)

@@ -52,7 +52,7 @@ Result<bool> open_ring_directory(engine::StoreDirectory& disk, engine::OptionsOf
 
 // Returns the placement that the partition policy computed when the ring was created with `copies` replicas.
 template <class Ring>
-typename Ring::Placement first_placement(const NodeList& nodes, std::size_t copies) {
+typename Ring::Placement initial_placement(const NodeList& nodes, std::size_t copies) {
     typename Ring::Partition::Options partition;
     partition.nodes = nodes;
     return {typename Ring::Partition::Map(partition, copies), copies};
@@ -79,8 +79,8 @@ public:
             KVILT_TRY_ASSIGN(known, open_ring_directory<Ring>(disk_, options_, partition));
             options_.formats.pop_back();
             directories_ = NodeDirectories(this->files(), disk_.directory, known ? disk_.manifest->identity() : 0);
-            partition.nodes = directories_.with_kept_paths(partition.nodes);
-            exists_already_ = known;
+            partition.nodes = directories_.with_stored_paths(partition.nodes);
+            ring_exists_ = known;
         }
         return {};
     }
@@ -88,16 +88,16 @@ public:
     // Opens the nodes. If the membership has changed, the placement adopts the latest member table found, which also
     // names the directories. The placement's replication factor may differ from this program's.
     Result<void> begin(Placement& placement) {
-        first_nodes_ = placement.nodes();
+        initial_nodes_ = placement.nodes();
         if constexpr (P::on_disk) {
             if constexpr (members_can_change<Ring>) {
                 KVILT_TRY_ASSIGN(table, MembersFile(this->files(), disk_.directory).read());
                 if (table) KVILT_TRY(adopt(placement, *table));
                 has_members_file_ = table.has_value();
-                if (!table && !exists_already_) left_behind_ = directories_.follow_former_nodes(placement);
+                if (!table && !ring_exists_) departed_members_file_ = directories_.follow_departed_nodes(placement);
             }
             directories_.follow(placement);
-            exists_already_ = exists_already_ || !left_behind_.empty() || this->any_node_has_data();
+            ring_exists_ = ring_exists_ || !departed_members_file_.empty() || this->any_node_has_data();
         }
         KVILT_TRY(this->open_all(placement));
         if constexpr (P::on_disk) {
@@ -144,12 +144,12 @@ public:
     }
 
 private:
+    using Base::departed_members_file_;
     using Base::directories_;
     using Base::disk_;
     using Base::engines_;
-    using Base::exists_already_;
-    using Base::left_behind_;
     using Base::options_;
+    using Base::ring_exists_;
     using Base::ring_identity_;
 
     static constexpr std::size_t written_copies = [] {
@@ -197,11 +197,11 @@ private:
     // Cross-checks the ring identity records of the nodes. A node whose generation is older than the others have
     // recorded stays down. The rest start a new generation, which becomes durable when they start.
     Result<void> check_identities(Placement& placement) {
-        ring_identity_.emplace(first_nodes_, Ring::Replication::replication_factor, copies_can_change<Ring>);
+        ring_identity_.emplace(initial_nodes_, Ring::Replication::replication_factor, copies_can_change<Ring>);
         KVILT_TRY(this->load_identities());
         if constexpr (copies_can_change<Ring>) {
             if (placement.members_version() == 0 && placement.copies() != ring_identity_->copies())
-                placement = first_placement<Ring>(placement.map().nodes(), ring_identity_->copies());
+                placement = initial_placement<Ring>(placement.map().nodes(), ring_identity_->copies());
             ring_identity_->set_copies(placement.copies());
         }
         if (!copies_can_change<Ring> ||
@@ -210,7 +210,7 @@ private:
         return this->begin_generations();
     }
 
-    std::size_t first_nodes_ = 0;
+    std::size_t initial_nodes_ = 0;
     bool has_members_file_ = false;
 };
 

@@ -22,18 +22,18 @@ struct RingRecord {
     std::uint32_t written = 0;                // minimum replica count of any acknowledged write
     std::vector<std::uint64_t> generations{}; // the latest known generation of each node
 
-    std::string text() const {
-        std::string text;
-        coding::append(text, ring);
-        coding::append(text, node);
-        coding::append(text, copies);
-        coding::append(text, written);
-        for (const std::uint64_t generation : generations) coding::append(text, generation);
-        return text;
+    std::string encode() const {
+        std::string encoded;
+        coding::append(encoded, ring);
+        coding::append(encoded, node);
+        coding::append(encoded, copies);
+        coding::append(encoded, written);
+        for (const std::uint64_t generation : generations) coding::append(encoded, generation);
+        return encoded;
     }
     // `nodes` is the minimum number of generations to expect. Nodes that joined later add more.
-    static std::optional<RingRecord> read(Bytes text, std::size_t nodes) {
-        coding::Reader reader(text);
+    static std::optional<RingRecord> decode(Bytes encoded, std::size_t nodes) {
+        coding::Reader reader(encoded);
         RingRecord record{.ring = reader.fixed<std::uint64_t>(),
                           .node = reader.fixed<std::uint32_t>(),
                           .copies = reader.fixed<std::uint32_t>(),
@@ -53,26 +53,26 @@ public:
     // `nodes` is the initial node count. If `copies_can_change`, the ring may have been created with another
     // replication factor.
     RingIdentity(std::size_t nodes, std::size_t copies, bool copies_can_change)
-        : first_nodes_(nodes), copies_can_change_(copies_can_change),
-          present_{.copies = static_cast<std::uint32_t>(copies),
+        : initial_nodes_(nodes), copies_can_change_(copies_can_change),
+          current_{.copies = static_cast<std::uint32_t>(copies),
                    .written = std::numeric_limits<std::uint32_t>::max(),
                    .generations = std::vector<std::uint64_t>(nodes)},
-          own_(nodes) {}
+          own_generations_(nodes) {}
 
     // The smallest write quorum with which any write was acknowledged. Valid after load() of all nodes.
-    std::size_t written() const noexcept { return present_.written; }
+    std::size_t written() const noexcept { return current_.written; }
     // Call before the first write with a smaller quorum, or once all earlier writes have reached all their replicas.
-    void set_written(std::size_t written) noexcept { present_.written = static_cast<std::uint32_t>(written); }
+    void set_written(std::size_t written) noexcept { current_.written = static_cast<std::uint32_t>(written); }
 
     // The replication factor of a ring without a member table. Valid after load() of any node.
-    std::size_t copies() const noexcept { return present_.copies; }
-    void set_copies(std::size_t copies) noexcept { present_.copies = static_cast<std::uint32_t>(copies); }
+    std::size_t copies() const noexcept { return current_.copies; }
+    void set_copies(std::size_t copies) noexcept { current_.copies = static_cast<std::uint32_t>(copies); }
 
     // Makes room for nodes that have joined.
     void grow(std::size_t nodes) {
-        if (nodes <= own_.size()) return;
-        own_.resize(nodes);
-        present_.generations.resize(nodes);
+        if (nodes <= own_generations_.size()) return;
+        own_generations_.resize(nodes);
+        current_.generations.resize(nodes);
     }
 
     // Returns whether the engine belongs to a node of this ring for which has_left() is true, so that its files can be
@@ -80,9 +80,9 @@ public:
     template <class P>
     Result<bool> is_left_over(engine::Engine<P>& engine, kvilt::detail::FunctionRef<bool(NodeId)> has_left) const {
         bool left_over = false;
-        KVILT_TRY(NodeMetadata<P>(engine).view(name, [&](Bytes text) {
-            const auto kept = RingRecord::read(text, first_nodes_);
-            left_over = kept && kept->ring == present_.ring && has_left(NodeId{kept->node});
+        KVILT_TRY(NodeMetadata<P>(engine).view(name, [&](Bytes encoded) {
+            const auto stored = RingRecord::decode(encoded, initial_nodes_);
+            left_over = stored && stored->ring == current_.ring && has_left(NodeId{stored->node});
         }));
         return left_over;
     }
@@ -90,17 +90,18 @@ public:
     // Reads a node's record. Returns Errc::incompatible if the directory belongs to another node or another ring.
     template <class P>
     Result<void> load(NodeId node, engine::Engine<P>& engine, const std::string& directory) {
-        own_[node.number] = 0;
-        std::optional<RingRecord> kept;
-        KVILT_TRY_ASSIGN(there, NodeMetadata<P>(engine).view(
-                                    name, [&](Bytes text) { kept = RingRecord::read(text, first_nodes_); }));
+        own_generations_[node.number] = 0;
+        std::optional<RingRecord> stored;
+        KVILT_TRY_ASSIGN(there, NodeMetadata<P>(engine).view(name, [&](Bytes encoded) {
+            stored = RingRecord::decode(encoded, initial_nodes_);
+        }));
         if (!there) return {};
-        return adopt(node, kept, directory);
+        return adopt(node, stored, directory);
     }
 
-    static Result<void> refuse_copies(const std::string& directory, std::size_t kept, std::size_t wanted) {
+    static Result<void> refuse_copies(const std::string& directory, std::size_t stored, std::size_t wanted) {
         return failure(Errc::incompatible, "open node",
-                       directory + " belongs to a ring with replication factor " + std::to_string(kept) +
+                       directory + " belongs to a ring with replication factor " + std::to_string(stored) +
                            ", but this program uses " + std::to_string(wanted) +
                            ": only a ring with partition::Slots and replication::Quorum can change its replication "
                            "factor; open the ring with its original factor, or copy() it into a new ring");
@@ -108,12 +109,12 @@ public:
 
     // Fails if the node is older than the others have recorded. Call after load() of all nodes that can be opened.
     Result<void> check_current(NodeId node) const {
-        if (own_[node.number] >= present_.generations[node.number]) return {};
+        if (own_generations_[node.number] >= current_.generations[node.number]) return {};
         std::size_t outdated = 0;
-        for (std::size_t other = 0; other < own_.size(); ++other)
-            outdated += own_[other] != 0 && own_[other] < present_.generations[other];
+        for (std::size_t other = 0; other < own_generations_.size(); ++other)
+            outdated += own_generations_[other] != 0 && own_generations_[other] < current_.generations[other];
         const char* const advice =
-            outdated < std::max<std::size_t>(present_.copies, 2)
+            outdated < std::max<std::size_t>(current_.copies, 2)
                 ? "put its most recent directory back, or rebuild it"
                 : "too many other nodes are also out of date, and they may hold the only replicas of some keys. Open "
                   "the most recent copy of the ring; if there is none, close the store and move the directories of the "
@@ -125,7 +126,7 @@ public:
     }
 
     void assign_ring_id(Random& random) {
-        if (present_.ring == 0) present_.ring = random.next() | 1;
+        if (current_.ring == 0) current_.ring = random.next() | 1;
     }
 
     // Durably starts a new generation. The caller must then save() it on all running nodes.
@@ -140,14 +141,15 @@ public:
     // engine in between.
     template <class P>
     Result<void> write_generation(NodeId node, engine::Engine<P>& engine, std::uint64_t by = 1) {
-        RingRecord record = present_;
+        RingRecord record = current_;
         record.node = node.number;
-        record.generations[node.number] = std::max(own_[node.number], present_.generations[node.number]) + by;
-        KVILT_TRY(engine.put_metadata(StoredKey::own(name), record.text()));
-        own_[node.number] = record.generations[node.number];
+        record.generations[node.number] =
+            std::max(own_generations_[node.number], current_.generations[node.number]) + by;
+        KVILT_TRY(engine.put_metadata(StoredKey::own(name), record.encode()));
+        own_generations_[node.number] = record.generations[node.number];
         return {};
     }
-    void publish_generation(NodeId node) noexcept { present_.generations[node.number] = own_[node.number]; }
+    void publish_generation(NodeId node) noexcept { current_.generations[node.number] = own_generations_[node.number]; }
     // For a rebuilt node. Skips far enough ahead that no backup of the previous directory can pass as current, even if
     // the other nodes have missed some generations.
     template <class P>
@@ -158,47 +160,48 @@ public:
     // Records the known generations on the node, with the durability of an ordinary write.
     template <class P>
     Result<void> save(NodeId node, engine::Engine<P>& engine) const {
-        RingRecord record = present_;
+        RingRecord record = current_;
         record.node = node.number;
-        return engine.put_metadata(StoredKey::own(name), record.text());
+        return engine.put_metadata(StoredKey::own(name), record.encode());
     }
 
 private:
     static constexpr const char* name = "ring";
 
-    Result<void> adopt(NodeId node, std::optional<RingRecord>& kept, const std::string& directory) {
-        if (!kept) return failure(Errc::corruption, "open node", directory + ": the ring identity record is malformed");
-        if (present_.ring == 0) {
-            present_.ring = kept->ring;
-            named_by_ = directory;
+    Result<void> adopt(NodeId node, std::optional<RingRecord>& stored, const std::string& directory) {
+        if (!stored)
+            return failure(Errc::corruption, "open node", directory + ": the ring identity record is malformed");
+        if (current_.ring == 0) {
+            current_.ring = stored->ring;
+            ring_id_source_ = directory;
         }
-        if (kept->ring != present_.ring)
+        if (stored->ring != current_.ring)
             return failure(Errc::incompatible, "open node",
-                           directory + " and " + named_by_ +
+                           directory + " and " + ring_id_source_ +
                                " belong to different rings: list only directories of the same ring, or empty the wrong "
                                "one and rebuild its node");
-        if (kept->node != node.number)
+        if (stored->node != node.number)
             return failure(Errc::incompatible, "open node",
-                           directory + " belongs to node " + std::to_string(kept->node) + " but was given for node " +
+                           directory + " belongs to node " + std::to_string(stored->node) + " but was given for node " +
                                std::to_string(node.number) +
                                ": mount the disks at their original paths, and list the directories in the order used "
                                "when the ring was created");
-        if (copies_can_change_) present_.copies = kept->copies;
-        if (kept->copies != present_.copies) return refuse_copies(directory, kept->copies, present_.copies);
-        grow(kept->generations.size());
-        kept->generations.resize(own_.size());
-        present_.written = std::min(present_.written, kept->written);
-        own_[node.number] = kept->generations[node.number];
-        for (std::size_t other = 0; other < own_.size(); ++other)
-            present_.generations[other] = std::max(present_.generations[other], kept->generations[other]);
+        if (copies_can_change_) current_.copies = stored->copies;
+        if (stored->copies != current_.copies) return refuse_copies(directory, stored->copies, current_.copies);
+        grow(stored->generations.size());
+        stored->generations.resize(own_generations_.size());
+        current_.written = std::min(current_.written, stored->written);
+        own_generations_[node.number] = stored->generations[node.number];
+        for (std::size_t other = 0; other < own_generations_.size(); ++other)
+            current_.generations[other] = std::max(current_.generations[other], stored->generations[other]);
         return {};
     }
 
-    std::size_t first_nodes_;
+    std::size_t initial_nodes_;
     bool copies_can_change_;
-    RingRecord present_;
-    std::vector<std::uint64_t> own_; // each node's generation according to its own record
-    std::string named_by_{};         // the directory from which the ring id was read
+    RingRecord current_;
+    std::vector<std::uint64_t> own_generations_; // each node's generation according to its own record
+    std::string ring_id_source_{};               // the directory from which the ring id was read
 };
 
 } // namespace kvilt::cluster

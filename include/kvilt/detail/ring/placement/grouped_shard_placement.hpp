@@ -52,7 +52,7 @@ public:
     ShardId first_shard(GroupId group) const noexcept { return groups_[group].shards.front(); }
     std::span<const NodeId> replicas_of(GroupId group) const noexcept { return this->replicas(first_shard(group)); }
     // Returns the group that `group` was split from, or `group` itself if it is an initial group.
-    GroupId former_group(GroupId group) const noexcept { return groups_[group].former; }
+    GroupId parent_group(GroupId group) const noexcept { return groups_[group].parent; }
 
     // ---- membership changes
 
@@ -65,11 +65,11 @@ public:
     std::vector<Part> new_groups(const MemberTable& table, const MemberTable* before) const {
         std::vector<Part> parts;
         if (before == nullptr)
-            for (GroupId group = first_movable_; group < first_movable_ + first_units_; ++group)
-                parts.push_back({group, groups_[group].former});
+            for (GroupId group = first_movable_; group < first_movable_ + initial_units_; ++group)
+                parts.push_back({group, groups_[group].parent});
         for (std::size_t at = before == nullptr ? 0 : before->splits.size(); at < table.splits.size(); ++at)
             parts.push_back(
-                {static_cast<GroupId>(first_movable_ + first_units_ + at), movable_group_of(table.splits[at].shard)});
+                {static_cast<GroupId>(first_movable_ + initial_units_ + at), movable_group_of(table.splits[at].shard)});
         return parts;
     }
     // Returns the shard's group after the first membership change.
@@ -81,7 +81,7 @@ public:
         MemberTable groups = table;
         groups.replicas.clear();
         groups.moves.clear();
-        for (ShardId unit = 0; unit < first_units_ + table.splits.size(); ++unit) {
+        for (ShardId unit = 0; unit < initial_units_ + table.splits.size(); ++unit) {
             const ShardId shard = first_shard_of_unit(unit);
             const auto replicas = table.replicas_of(shard);
             groups.replicas.insert(groups.replicas.end(), replicas.begin(), replicas.end());
@@ -94,7 +94,7 @@ public:
         MemberTable table = groups;
         table.replicas.clear();
         table.moves.clear();
-        for (ShardId shard = 0; shard < this->first_shards() + groups.splits.size(); ++shard) {
+        for (ShardId shard = 0; shard < this->initial_shards() + groups.splits.size(); ++shard) {
             const ShardId unit = unit_of(shard);
             const auto replicas = groups.replicas_of(unit);
             table.replicas.insert(table.replicas.end(), replicas.begin(), replicas.end());
@@ -105,16 +105,16 @@ public:
     }
 
     ShardId unit_of(ShardId shard) const noexcept {
-        const auto first_shards = static_cast<ShardId>(this->first_shards());
-        return shard < first_shards ? unit_of_[shard] : static_cast<ShardId>(first_units_) + shard - first_shards;
+        const auto initial_shards = static_cast<ShardId>(this->initial_shards());
+        return shard < initial_shards ? unit_of_[shard] : static_cast<ShardId>(initial_units_) + shard - initial_shards;
     }
     ShardId first_shard_of_unit(ShardId unit) const noexcept {
-        const auto units = static_cast<ShardId>(first_units_);
+        const auto units = static_cast<ShardId>(initial_units_);
         return unit < units ? first_shard(first_movable_ + unit)
-                            : static_cast<ShardId>(this->first_shards()) + unit - units;
+                            : static_cast<ShardId>(this->initial_shards()) + unit - units;
     }
     std::size_t shards_in_unit(ShardId unit) const noexcept {
-        return unit < first_units_ ? groups_[first_movable_ + unit].shards.size() : 1;
+        return unit < initial_units_ ? groups_[first_movable_ + unit].shards.size() : 1;
     }
 
     bool accepts(const MemberTable& table) const {
@@ -127,8 +127,8 @@ public:
         const auto known = static_cast<ShardId>(this->shards());
         Base::adopt(table);
         for (ShardId shard = known; shard < this->shards(); ++shard) {
-            const ShardId former = table.splits[shard - this->first_shards()].shard;
-            groups_.push_back({movable_group_of(former), {shard}});
+            const ShardId parent = table.splits[shard - this->initial_shards()].shard;
+            groups_.push_back({movable_group_of(parent), {shard}});
         }
         group_of_.resize(this->shards());
         for (ShardId shard = 0; shard < this->shards(); ++shard) group_of_[shard] = movable_group_of(shard);
@@ -147,7 +147,7 @@ private:
     }
 
     struct Group {
-        GroupId former = 0;
+        GroupId parent = 0;
         std::vector<ShardId> shards{}; // ascending
     };
 
@@ -155,11 +155,11 @@ private:
         first_movable_ = end_;
         unit_of_.resize(this->shards());
         const std::size_t size_max = (this->shards() + units_wanted() - 1) / units_wanted();
-        for (GroupId former = 0; former < first_movable_; ++former) {
-            const std::vector<ShardId> shards = groups_[former].shards;
+        for (GroupId parent = 0; parent < first_movable_; ++parent) {
+            const std::vector<ShardId> shards = groups_[parent].shards;
             const std::size_t parts = (shards.size() + size_max - 1) / size_max;
             for (std::size_t part = 0; part < parts; ++part) {
-                Group group{former, {}};
+                Group group{parent, {}};
                 for (std::size_t at = part * shards.size() / parts; at < (part + 1) * shards.size() / parts; ++at) {
                     group.shards.push_back(shards[at]);
                     unit_of_[shards[at]] = static_cast<ShardId>(groups_.size()) - first_movable_;
@@ -167,7 +167,7 @@ private:
                 groups_.push_back(std::move(group));
             }
         }
-        first_units_ = groups_.size() - first_movable_;
+        initial_units_ = groups_.size() - first_movable_;
     }
 
     std::vector<Group> groups_{}; // initial groups, then movable groups, then one per shard split
@@ -176,7 +176,7 @@ private:
     GroupId begin_ = 0;
     GroupId end_ = 0;
     GroupId first_movable_ = 0;
-    std::size_t first_units_ = 0; // number of units before any shard split
+    std::size_t initial_units_ = 0; // number of units before any shard split
 };
 
 } // namespace kvilt::cluster

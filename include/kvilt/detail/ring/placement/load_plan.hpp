@@ -35,14 +35,14 @@ private:
     KVILT_DECL std::vector<NodeId> by_load() const;
 
     // Returns the shards that `from` has and `to` lacks, and that can move without reducing site or rack diversity.
-    KVILT_DECL std::vector<ShardId> to_give(NodeId from, NodeId to) const;
+    KVILT_DECL std::vector<ShardId> movable_shards(NodeId from, NodeId to) const;
 
     // Returns two equal ids if no swap is worthwhile.
     KVILT_DECL std::pair<ShardId, ShardId> best_exchange(NodeId busy, NodeId quiet) const;
 
     MemberTable table_;
-    std::vector<double> load_;     // by shard
-    std::vector<double> of_nodes_; // load by node number
+    std::vector<double> load_;      // by shard
+    std::vector<double> node_load_; // load by node number
 };
 
 } // namespace kvilt::cluster

@@ -6,17 +6,17 @@
 namespace kvilt::cluster {
 
 KVILT_DECL LoadPlan::LoadPlan(MemberTable table, std::vector<double> load)
-    : table_(std::move(table)), load_(std::move(load)), of_nodes_(table_.members.size()) {
+    : table_(std::move(table)), load_(std::move(load)), node_load_(table_.members.size()) {
     load_.resize(table_.shards());
     for (ShardId shard = 0; shard < table_.shards(); ++shard)
-        for (const NodeId replica : table_.replicas_of(shard)) of_nodes_[replica.number] += load_[shard];
+        for (const NodeId replica : table_.replicas_of(shard)) node_load_[replica.number] += load_[shard];
 }
 
 KVILT_DECL double LoadPlan::mean() const noexcept {
     double capacity = 0;
     for (const auto& member : table_.members)
         if (member.state == MemberState::present) capacity += member.spec.capacity;
-    return std::accumulate(of_nodes_.begin(), of_nodes_.end(), 0.0) / capacity;
+    return std::accumulate(node_load_.begin(), node_load_.end(), 0.0) / capacity;
 }
 
 KVILT_DECL double LoadPlan::imbalance() const noexcept {
@@ -36,15 +36,15 @@ KVILT_DECL std::vector<ShardMove> LoadPlan::next_exchange() {
         end_moves(table_);
         list_move(table_, {cool, quiet, busy});
         end_moves(table_);
-        of_nodes_[busy.number] -= load_[hot] - load_[cool];
-        of_nodes_[quiet.number] += load_[hot] - load_[cool];
+        node_load_[busy.number] -= load_[hot] - load_[cool];
+        node_load_[quiet.number] += load_[hot] - load_[cool];
         return {{hot, busy, quiet}, {cool, quiet, busy}};
     }
     return {};
 }
 
 KVILT_DECL double LoadPlan::load_of(NodeId node) const noexcept {
-    return of_nodes_[node.number] / table_.members[node.number].spec.capacity;
+    return node_load_[node.number] / table_.members[node.number].spec.capacity;
 }
 
 KVILT_DECL std::vector<NodeId> LoadPlan::by_load() const {
@@ -56,7 +56,7 @@ KVILT_DECL std::vector<NodeId> LoadPlan::by_load() const {
     return nodes;
 }
 
-KVILT_DECL std::vector<ShardId> LoadPlan::to_give(NodeId from, NodeId to) const {
+KVILT_DECL std::vector<ShardId> LoadPlan::movable_shards(NodeId from, NodeId to) const {
     std::vector<ShardId> shards;
     for (ShardId shard = 0; shard < table_.shards(); ++shard)
         if (table_.is_replica(shard, from) && !table_.is_replica(shard, to) &&
@@ -67,15 +67,15 @@ KVILT_DECL std::vector<ShardId> LoadPlan::to_give(NodeId from, NodeId to) const 
 }
 
 KVILT_DECL std::pair<ShardId, ShardId> LoadPlan::best_exchange(NodeId busy, NodeId quiet) const {
-    const std::vector<ShardId> cool_ones = to_give(quiet, busy);
+    const std::vector<ShardId> cool_shards = movable_shards(quiet, busy);
     std::pair<ShardId, ShardId> best{0, 0};
     double least = load_of(busy) - gain_min * mean();
-    for (const ShardId hot : to_give(busy, quiet))
-        for (const ShardId cool : cool_ones) {
+    for (const ShardId hot : movable_shards(busy, quiet))
+        for (const ShardId cool : cool_shards) {
             const double given = load_[hot] - load_[cool];
             const double busier =
-                std::max((of_nodes_[busy.number] - given) / table_.members[busy.number].spec.capacity,
-                         (of_nodes_[quiet.number] + given) / table_.members[quiet.number].spec.capacity);
+                std::max((node_load_[busy.number] - given) / table_.members[busy.number].spec.capacity,
+                         (node_load_[quiet.number] + given) / table_.members[quiet.number].spec.capacity);
             if (busier >= least) continue;
             least = busier;
             best = {hot, cool};

@@ -62,7 +62,7 @@ private:
 
     // Computes targets proportional to capacity, capped at one replica per shard. The rounding remainder goes to the
     // nodes with the largest surplus, which avoids needless moves.
-    KVILT_DECL void compute_wanted();
+    KVILT_DECL void compute_targets();
     KVILT_DECL double capacity_of(const std::vector<std::size_t>& nodes) const noexcept;
 
     // Plans the most urgent move among the shard's replicas for which there is a receiver. Dead replicas come first: a
@@ -70,8 +70,8 @@ private:
     // leaders the receiver does not read from its source.
     KVILT_DECL void plan(ShardId shard);
 
-    KVILT_DECL bool needs_more(NodeId a, NodeId b) const noexcept;
-    KVILT_DECL int need(NodeId replica) const noexcept;
+    KVILT_DECL bool is_more_urgent(NodeId a, NodeId b) const noexcept;
+    KVILT_DECL int urgency(NodeId replica) const noexcept;
 
     // Returns the node that should take the replica of `from`, or no_node.
     KVILT_DECL NodeId receiver(ShardId shard, NodeId from) const;
@@ -81,7 +81,7 @@ private:
 
     const MemberTable& table_;
     std::vector<std::size_t> load_;
-    std::vector<std::size_t> wanted_;
+    std::vector<std::size_t> target_;
     std::vector<ShardMove> moves_{};
 };
 
@@ -104,7 +104,7 @@ namespace detail {
 
 // Reverses the moves to a dead node. The original source becomes the receiver, since it lacks the writes made since the
 // move began.
-KVILT_DECL void give_back(MemberTable& table, NodeId dead);
+KVILT_DECL void reverse_moves_to(MemberTable& table, NodeId dead);
 
 KVILT_DECL Result<void> split(const MemberChange& change, MemberTable& table);
 

@@ -18,17 +18,17 @@ KVILT_DECL Neighbours neighbours(const MemberTable& table, std::span<const NodeI
 }
 
 KVILT_DECL MovePlan::MovePlan(const MemberTable& table)
-    : table_(table), load_(table.members.size()), wanted_(table.members.size()) {
+    : table_(table), load_(table.members.size()), target_(table.members.size()) {
     for (const NodeId replica : table.replicas) ++load_[replica.number];
-    compute_wanted();
+    compute_targets();
     for (ShardId shard = 0; shard < table.shards(); ++shard) plan(shard);
 }
 
 KVILT_DECL std::ptrdiff_t MovePlan::surplus(std::size_t node) const noexcept {
-    return static_cast<std::ptrdiff_t>(load_[node]) - static_cast<std::ptrdiff_t>(wanted_[node]);
+    return static_cast<std::ptrdiff_t>(load_[node]) - static_cast<std::ptrdiff_t>(target_[node]);
 }
 
-KVILT_DECL void MovePlan::compute_wanted() {
+KVILT_DECL void MovePlan::compute_targets() {
     std::size_t left = table_.replicas.size();
     std::vector<std::size_t> open;
     for (std::size_t node = 0; node < load_.size(); ++node)
@@ -41,7 +41,7 @@ KVILT_DECL void MovePlan::compute_wanted() {
             if (static_cast<double>(before) * table_.members[node].spec.capacity / sum <
                 static_cast<double>(table_.shards()))
                 return false;
-            wanted_[node] = table_.shards();
+            target_[node] = table_.shards();
             left -= table_.shards();
             return again = true;
         });
@@ -49,13 +49,13 @@ KVILT_DECL void MovePlan::compute_wanted() {
     const double sum = capacity_of(open);
     const std::size_t total = left;
     for (const std::size_t node : open) {
-        wanted_[node] = static_cast<std::size_t>(static_cast<double>(total) * table_.members[node].spec.capacity / sum);
-        left -= wanted_[node];
+        target_[node] = static_cast<std::size_t>(static_cast<double>(total) * table_.members[node].spec.capacity / sum);
+        left -= target_[node];
     }
     std::sort(open.begin(), open.end(), [this](std::size_t a, std::size_t b) {
         return surplus(a) == surplus(b) ? a < b : surplus(a) > surplus(b);
     });
-    for (std::size_t at = 0; left != 0 && !open.empty(); at = (at + 1) % open.size(), --left) ++wanted_[open[at]];
+    for (std::size_t at = 0; left != 0 && !open.empty(); at = (at + 1) % open.size(), --left) ++target_[open[at]];
 }
 
 KVILT_DECL double MovePlan::capacity_of(const std::vector<std::size_t>& nodes) const noexcept {
@@ -68,7 +68,7 @@ KVILT_DECL void MovePlan::plan(ShardId shard) {
     ShardMove best{shard, no_node, no_node};
     for (const NodeId replica : table_.replicas_of(shard)) {
         if (present(replica.number) && surplus(replica.number) <= 0) continue;
-        if (best.from != no_node && !needs_more(replica, best.from)) continue;
+        if (best.from != no_node && !is_more_urgent(replica, best.from)) continue;
         if (const NodeId to = receiver(shard, replica); to != no_node) best = {shard, replica, to};
     }
     if (best.from == no_node) return;
@@ -77,12 +77,12 @@ KVILT_DECL void MovePlan::plan(ShardId shard) {
     moves_.push_back(best);
 }
 
-KVILT_DECL bool MovePlan::needs_more(NodeId a, NodeId b) const noexcept {
-    const int need_of_a = need(a), need_of_b = need(b);
-    return need_of_a == need_of_b ? surplus(a.number) > surplus(b.number) : need_of_a > need_of_b;
+KVILT_DECL bool MovePlan::is_more_urgent(NodeId a, NodeId b) const noexcept {
+    const int urgency_a = urgency(a), urgency_b = urgency(b);
+    return urgency_a == urgency_b ? surplus(a.number) > surplus(b.number) : urgency_a > urgency_b;
 }
 
-KVILT_DECL int MovePlan::need(NodeId replica) const noexcept {
+KVILT_DECL int MovePlan::urgency(NodeId replica) const noexcept {
     const MemberState state = table_.members[replica.number].state;
     return state == MemberState::present ? 0 : state == MemberState::leaving ? 1 : 2;
 }
@@ -150,7 +150,7 @@ KVILT_DECL void undo_moves(MemberTable& table, NodeId node) {
 
 namespace kvilt::cluster::detail {
 
-KVILT_DECL void give_back(MemberTable& table, NodeId dead) {
+KVILT_DECL void reverse_moves_to(MemberTable& table, NodeId dead) {
     std::erase_if(table.moves, [&](ShardMove& move) {
         if (move.to != dead) return false;
         if (!table.is_member(move.from)) return true; // the source is dead too: the shard moves again later
@@ -297,7 +297,7 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table) {
                       " the ring would have only " + std::to_string(others) +
                       " nodes: replace() the node, or join() another one first");
     member.state = change.kind == Kind::leave ? MemberState::leaving : MemberState::dead;
-    if (change.kind == Kind::remove) detail::give_back(table, change.node);
+    if (change.kind == Kind::remove) detail::reverse_moves_to(table, change.node);
     return {};
 }
 

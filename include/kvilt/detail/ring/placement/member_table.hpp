@@ -81,10 +81,10 @@ struct MemberTable {
     }
 
     // docs/formats/stamps.md
-    KVILT_DECL std::string text() const;
+    KVILT_DECL std::string encode() const;
 
     // Returns nullopt if the encoding is malformed or inconsistent.
-    KVILT_DECL static std::optional<MemberTable> read(Bytes text);
+    KVILT_DECL static std::optional<MemberTable> decode(Bytes encoded);
 
 private:
     static constexpr std::size_t copies_max = 16; // matches replication::Quorum

@@ -5,37 +5,37 @@
 
 namespace kvilt::cluster {
 
-KVILT_DECL std::string MemberTable::text() const {
-    std::string text;
-    coding::append_varint(text, version);
-    coding::append_varint(text, moves_version);
-    coding::append_varint(text, copies);
-    coding::append_varint(text, members.size());
+KVILT_DECL std::string MemberTable::encode() const {
+    std::string encoded;
+    coding::append_varint(encoded, version);
+    coding::append_varint(encoded, moves_version);
+    coding::append_varint(encoded, copies);
+    coding::append_varint(encoded, members.size());
     for (const Member& member : members) {
-        coding::append(text, static_cast<std::uint8_t>(member.state));
-        coding::append(text, std::bit_cast<std::uint64_t>(member.spec.capacity));
-        coding::append_length_prefixed(text, member.spec.directory);
-        coding::append_length_prefixed(text, member.spec.rack);
-        coding::append_length_prefixed(text, member.spec.site);
+        coding::append(encoded, static_cast<std::uint8_t>(member.state));
+        coding::append(encoded, std::bit_cast<std::uint64_t>(member.spec.capacity));
+        coding::append_length_prefixed(encoded, member.spec.directory);
+        coding::append_length_prefixed(encoded, member.spec.rack);
+        coding::append_length_prefixed(encoded, member.spec.site);
     }
-    coding::append_varint(text, shards());
-    for (const NodeId replica : replicas) coding::append_varint(text, replica.number);
-    coding::append_varint(text, moves.size());
+    coding::append_varint(encoded, shards());
+    for (const NodeId replica : replicas) coding::append_varint(encoded, replica.number);
+    coding::append_varint(encoded, moves.size());
     for (const ShardMove& move : moves) {
-        coding::append_varint(text, move.shard);
-        coding::append_varint(text, move.from.number);
-        coding::append_varint(text, move.to.number);
+        coding::append_varint(encoded, move.shard);
+        coding::append_varint(encoded, move.from.number);
+        coding::append_varint(encoded, move.to.number);
     }
-    coding::append_varint(text, splits.size());
+    coding::append_varint(encoded, splits.size());
     for (const ShardSplit& split : splits) {
-        coding::append_varint(text, split.shard);
-        coding::append_length_prefixed(text, split.key);
+        coding::append_varint(encoded, split.shard);
+        coding::append_length_prefixed(encoded, split.key);
     }
-    return text;
+    return encoded;
 }
 
-KVILT_DECL std::optional<MemberTable> MemberTable::read(Bytes text) {
-    coding::Reader reader(text);
+KVILT_DECL std::optional<MemberTable> MemberTable::decode(Bytes encoded) {
+    coding::Reader reader(encoded);
     MemberTable table;
     table.version = reader.varint();
     table.moves_version = reader.varint();

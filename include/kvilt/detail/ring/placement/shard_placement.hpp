@@ -33,9 +33,9 @@ public:
 
     // Returns an upper bound on node numbers. After a membership change, some numbers below it are not in use; check
     // with is_member().
-    std::size_t nodes() const noexcept { return table_.version == 0 ? first_nodes_ : table_.members.size(); }
+    std::size_t nodes() const noexcept { return table_.version == 0 ? initial_nodes_ : table_.members.size(); }
     bool is_member(NodeId node) const noexcept {
-        return table_.version == 0 ? node.number < first_nodes_ : table_.is_member(node);
+        return table_.version == 0 ? node.number < initial_nodes_ : table_.is_member(node);
     }
 
     // Returns the shard's replicas in preference order.
@@ -80,12 +80,12 @@ public:
     }
 
 protected:
-    PlacementBase(std::size_t first_nodes, std::size_t shards, PlacementVersion version)
-        : placement_version_(version), first_nodes_(first_nodes), shards_(shards) {}
+    PlacementBase(std::size_t initial_nodes, std::size_t shards, PlacementVersion version)
+        : placement_version_(version), initial_nodes_(initial_nodes), shards_(shards) {}
 
     MemberTable table_{}; // version 0 and no members if the partition policy computed the replicas
     PlacementVersion placement_version_;
-    std::size_t first_nodes_; // number of nodes that the partition policy lists
+    std::size_t initial_nodes_; // number of nodes that the partition policy lists
     std::size_t shards_;
 };
 
@@ -186,7 +186,7 @@ public:
         return table;
     }
     // Returns whether the partition policy assigned the shard to `node`, before there was a member table.
-    bool was_first_replica(ShardId shard, NodeId node) const {
+    bool was_initial_replica(ShardId shard, NodeId node) const {
         std::vector<NodeId> order;
         map_.preference_list(shard, order);
         const auto end = order.begin() + static_cast<std::ptrdiff_t>(table_.copies);
@@ -195,7 +195,7 @@ public:
     // Returns whether the table is compatible with this ring.
     bool accepts(const MemberTable& table) const noexcept {
         return (copies_can_change || table.copies == table_.copies) && table.members.size() >= map_.nodes().size() &&
-               table.shards() - table.splits.size() == first_shards() && (SplittingMap<Map> || table.splits.empty());
+               table.shards() - table.splits.size() == initial_shards() && (SplittingMap<Map> || table.splits.empty());
     }
     // Installs the table if it is newer than the current one.
     void adopt(const MemberTable& table) {
@@ -214,7 +214,7 @@ public:
     }
 
     // The number of shards at creation, and the splits since then, oldest first.
-    std::size_t first_shards() const noexcept { return shards() - table_.splits.size(); }
+    std::size_t initial_shards() const noexcept { return shards() - table_.splits.size(); }
     const std::vector<ShardSplit>& splits() const noexcept { return table_.splits; }
     // Returns the splits to add to `table` so that each of `keys` is the first key of a shard.
     std::vector<ShardSplit> splits_at(const MemberTable& table, const std::vector<std::string>& keys) const

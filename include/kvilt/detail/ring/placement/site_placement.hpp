@@ -23,12 +23,12 @@ public:
 
     SitePlacement(const Map& map, std::size_t copies) : SitePlacement(map, copies, number_sites(map.nodes())) {}
 
-    // `of_others` names the site of coordinators that are not nodes. If it is empty, they belong to site 0.
-    std::size_t site_of(NodeId node, const std::string& of_others = {}) const noexcept {
+    // `default_site` names the site of coordinators that are not nodes. If it is empty, they belong to site 0.
+    std::size_t site_of(NodeId node, const std::string& default_site = {}) const noexcept {
         if (node.number < site_of_.size()) return site_of_[node.number];
         std::uint32_t number = 0;
         for (const NodeSpec& spec : this->map().nodes()) {
-            if (spec.site == of_others) return site_of_[number];
+            if (spec.site == default_site) return site_of_[number];
             ++number;
         }
         return 0;
@@ -49,14 +49,14 @@ private:
         return numbers;
     }
 
-    static std::vector<NodeId> choose_replicas(const Map& map, std::size_t at_each_site,
+    static std::vector<NodeId> choose_replicas(const Map& map, std::size_t replicas_per_site,
                                                const std::vector<std::size_t>& site_of) {
         std::vector<NodeId> replicas, order;
         for (ShardId shard = 0; shard < map.shards(); ++shard) {
             map.preference_list(shard, order);
             for (std::size_t site = 0; site < sites; ++site) {
                 const auto first = static_cast<std::ptrdiff_t>(replicas.size());
-                for (std::size_t count = 0; count < at_each_site; ++count) {
+                for (std::size_t count = 0; count < replicas_per_site; ++count) {
                     const auto in_rack = [&](NodeId node) {
                         return std::count_if(replicas.begin() + first, replicas.end(), [&](NodeId replica) {
                             return map.nodes()[replica].rack == map.nodes()[node].rack;

@@ -56,17 +56,17 @@ public:
 
     // Returns version() if the join now equals `cell`, and `outdated` if the join supersedes it.
     std::size_t add(const Cell& cell) {
-        if (!present().cell()) {
-            present().assign(cell);
+        if (!current().cell()) {
+            current().assign(cell);
             return ++version_;
         }
-        const Cell& so_far = *present().cell();
+        const Cell& so_far = *current().cell();
         if (same(so_far, cell)) return version_;
         if (C::covers(so_far, cell)) return outdated;
         spare().assign(C::covers(cell, so_far) ? cell : C::join(so_far, cell, room_));
         second_ = !second_;
         ++version_;
-        return same(*present().cell(), cell) ? version_ : outdated;
+        return same(*current().cell(), cell) ? version_ : outdated;
     }
     const std::optional<Cell>& cell() const noexcept { return second_ ? b_.cell() : a_.cell(); }
 
@@ -77,7 +77,7 @@ private:
     // Also compares values, because a faulty clock or policy can give two writes the same stamp.
     static bool same(const Cell& a, const Cell& b) noexcept { return a.stamp == b.stamp && a.value == b.value; }
 
-    CellBuffer& present() noexcept { return second_ ? b_ : a_; }
+    CellBuffer& current() noexcept { return second_ ? b_ : a_; }
     CellBuffer& spare() noexcept { return second_ ? a_ : b_; }
 
     CellBuffer a_{};

@@ -67,14 +67,14 @@ public:
     void reply(const Message& message) override {
         coordinator_.learn_from(message);
         if constexpr (has_deadlines<C>)
-            if (phase_of(message) != (tells_tombstones_ ? 1 : 0)) return;
+            if (phase_of(message) != (writes_back_ ? 1 : 0)) return;
         if (done() || replicas_.record_reply(message.from, !message.error) == nullptr || message.error) return;
         if constexpr (has_deadlines<C>)
-            if (tells_tombstones_) return conclude_tombstones();
+            if (writes_back_) return conclude_write_back();
         replies_.push_back({std::string(message.payload), message.has_more});
         if (replicas_.counted(replies_.size()) != needed_) return;
         if constexpr (has_deadlines<C>)
-            if (coordinator_.uses_ttls() && tell_tombstones()) return;
+            if (coordinator_.uses_ttls() && write_back_tombstones()) return;
         finish();
     }
 
@@ -117,7 +117,7 @@ private:
     void ask(std::size_t count, bool even_suspects) {
         for (auto& target : replicas_.targets()) {
             if constexpr (has_deadlines<C>)
-                if (tells_tombstones_) return;
+                if (writes_back_) return;
             if (done() || replicas_.count(State::asked) + replicas_.count(State::answered) >= count) return;
             if (target.state != State::idle || !coordinator_.alive(target.replica)) continue;
             if (!even_suspects && coordinator_.suspects(target.replica)) continue;
@@ -139,12 +139,12 @@ private:
     // ---- write-back of expiry tombstones
 
     // Sends the tombstones that a replica may lack, and adds them to the replies. Returns false if there are none.
-    bool tell_tombstones() {
+    bool write_back_tombstones() {
         std::string tombstones = missing_tombstones<C>(replies_, request_.shard, coordinator_.wall_us());
         if (tombstones.empty()) return false;
         replies_.push_back({std::move(tombstones), false});
         needed_ = tombstones_needed<R>(*R::read_plan(request_.level, coordinator_.replication()));
-        tells_tombstones_ = true;
+        writes_back_ = true;
         replicas_.reset();
         for (auto& target : replicas_.targets()) {
             if (!coordinator_.alive(target.replica)) continue;
@@ -158,10 +158,10 @@ private:
             replicas_.ask(target, target.replica);
             coordinator_.send(cells, target.replica, *this);
         }
-        conclude_tombstones();
+        conclude_write_back();
         return true;
     }
-    void conclude_tombstones() {
+    void conclude_write_back() {
         if (replicas_.counted(replicas_.count(State::answered)) >= needed_) finish();
     }
 
@@ -172,7 +172,7 @@ private:
     std::uint64_t fence_epoch_;
     std::size_t needed_ = 1;
     bool syncs_ = false;
-    bool tells_tombstones_ = false; // second phase, needed only for expired values
+    bool writes_back_ = false; // second phase, needed only for expired values
     std::vector<PageReply> replies_{};
 };
 

@@ -45,7 +45,7 @@ public:
         const std::size_t alive = replicas_.count_alive(coordinator_);
         if (alive < plan_->needed && !plan_->uses_fallback_nodes)
             return fail(Errc::unavailable, "read",
-                        std::to_string(alive) + " of " + replicas_.text() + " are reachable, but " +
+                        std::to_string(alive) + " of " + replicas_.describe() + " are reachable, but " +
                             std::to_string(plan_->needed) + " are required");
         asking_ = true; // replies may come within send()
         Message read = read_message();
@@ -69,7 +69,7 @@ public:
         if (phase_ == Phase::read && phase_of(message) == 0)
             on_reply(message);
         else if (phase_ == Phase::write_back && phase_of(message) == 1)
-            take_acknowledgement(message);
+            on_acknowledgement(message);
     }
 
     void hedge() override { ask_others(false); }
@@ -77,7 +77,7 @@ public:
 
     void expire() override {
         if (done()) return;
-        if (damage_ && summary_.replies == 0)
+        if (saw_corruption_ && summary_.replies == 0)
             return fail(Errc::corruption, "read", "every replica that responded has corrupt data: repair the nodes");
         fail(Errc::unavailable, "read",
              std::to_string(replicas_.counted(summary_.replies)) + " of " + std::to_string(plan_->needed) +
@@ -155,7 +155,7 @@ private:
         Target* target = replicas_.record_reply(message.from, !message.error);
         if (target == nullptr) return;
         if (message.error) {
-            damage_ = damage_ || *message.error == Errc::corruption;
+            saw_corruption_ = saw_corruption_ || *message.error == Errc::corruption;
             if (!asking_) ask_others(!coordinator_.is_concurrent());
             return;
         }
@@ -207,25 +207,25 @@ private:
     void write_back() {
         phase_ = Phase::write_back;
         for (std::size_t at = 0; at < replicas_.targets().size(); ++at)
-            has_[at] = replicas_.targets()[at].state == State::answered && versions_[at] == joined_version_;
+            is_up_to_date_[at] = replicas_.targets()[at].state == State::answered && versions_[at] == joined_version_;
         replicas_.reset();
         asking_ = true;
         for (std::size_t at = 0; at < replicas_.targets().size(); ++at) {
             Target& target = replicas_.targets()[at];
-            if (has_[at]) {
+            if (is_up_to_date_[at]) {
                 replicas_.ask(target, target.replica);
                 replicas_.record_reply(target.replica, true);
             } else if (coordinator_.alive(target.replica)) {
                 replicas_.ask(target, target.replica);
                 ++summary_.repaired;
-                tell(target.replica, *this, tag(1), plan_->write_back);
+                send_result(target.replica, *this, tag(1), plan_->write_back);
             }
         }
         asking_ = false;
         conclude_write_back();
     }
 
-    void take_acknowledgement(const Message& message) {
+    void on_acknowledgement(const Message& message) {
         if (replicas_.record_reply(message.from, !message.error) != nullptr && !asking_) conclude_write_back();
     }
     void conclude_write_back() {
@@ -241,11 +241,11 @@ private:
             if (target.state != State::answered || versions_[at] == joined_version_) continue;
             if (target.asked != target.replica) continue; // a fallback node delivers its hint itself
             ++summary_.repaired;
-            tell(target.replica, ignored, 0, false);
+            send_result(target.replica, ignored, 0, false);
         }
     }
 
-    void tell(NodeId node, ReplySink& sink, std::uint64_t operation, bool sync) {
+    void send_result(NodeId node, ReplySink& sink, std::uint64_t operation, bool sync) {
         Message write = message(MessageKind::write, Phase::write_back);
         write.operation = operation;
         write.cell = joined_.cell();
@@ -262,11 +262,11 @@ private:
     Result<ReadPlan> plan_;
     Phase phase_ = Phase::read;
     bool asking_ = false;
-    bool damage_ = false;
+    bool saw_corruption_ = false;
     JoinedCell<C> joined_{};
     std::size_t joined_version_ = JoinedCell<C>::nothing; // of joined_
     std::array<std::size_t, copies> versions_{};          // what JoinedCell::add returned for each target
-    std::array<bool, copies> has_{};
+    std::array<bool, copies> is_up_to_date_{};
     ReadSummary summary_{};
 };
 

@@ -61,7 +61,7 @@ public:
     static constexpr std::size_t to_ask(std::size_t needed) noexcept { return needed; }
 
     // For error messages.
-    static std::string text() { return std::to_string(N) + " replicas of the key"; }
+    static std::string describe() { return std::to_string(N) + " replicas of the key"; }
 
     void ask(Target& target, NodeId node) noexcept {
         target.asked = node;
@@ -70,10 +70,10 @@ public:
 
     // Returns the target that `from` answered for, or null if no reply from that node is expected. Duplicate replies
     // therefore count once.
-    Target* record_reply(NodeId from, bool well) noexcept {
+    Target* record_reply(NodeId from, bool succeeded) noexcept {
         for (Target& target : targets_) {
             if (target.asked != from || target.state != State::asked) continue;
-            target.state = well ? State::answered : State::failed;
+            target.state = succeeded ? State::answered : State::failed;
             return &target;
         }
         return nullptr;

@@ -23,8 +23,8 @@ public:
 
     template <class Coordinator>
     SiteReplicaSet(const Coordinator& coordinator, ShardId shard, ConsistencyLevel level)
-        : Base(own_site_first(coordinator, shard)),
-          counted_(R::asks_every_site(level) ? R::replication_factor : at_each_site) {}
+        : Base(local_site_first(coordinator, shard)),
+          counted_(R::asks_every_site(level) ? R::replication_factor : replicas_per_site) {}
 
     std::span<Target> targets() noexcept {
         return std::span<Target>(Base::targets()).first(reads ? counted_ : R::replication_factor);
@@ -40,21 +40,22 @@ public:
         return least([](const Target& target) { return target.state == State::answered; });
     }
     // Cross-site requests are slow, so they go to all replicas at once.
-    std::size_t to_ask(std::size_t needed) const noexcept { return counted_ == at_each_site ? needed : counted_; }
+    std::size_t to_ask(std::size_t needed) const noexcept { return counted_ == replicas_per_site ? needed : counted_; }
 
-    std::string text() const {
-        return std::to_string(at_each_site) + " replicas of the key at " +
-               (counted_ == at_each_site ? "the coordinator's site" : "one of the sites");
+    std::string describe() const {
+        return std::to_string(replicas_per_site) + " replicas of the key at " +
+               (counted_ == replicas_per_site ? "the coordinator's site" : "one of the sites");
     }
 
 private:
-    static constexpr std::size_t at_each_site = R::replication_factor / R::sites;
+    static constexpr std::size_t replicas_per_site = R::replication_factor / R::sites;
 
     template <class Coordinator>
-    static std::array<NodeId, R::replication_factor> own_site_first(const Coordinator& coordinator, ShardId shard) {
+    static std::array<NodeId, R::replication_factor> local_site_first(const Coordinator& coordinator, ShardId shard) {
         const auto& placement = coordinator.placement();
         const std::span<const NodeId> replicas = placement.replicas(shard);
-        const std::size_t own = placement.site_of(coordinator.self(), coordinator.replication().site) * at_each_site;
+        const std::size_t own =
+            placement.site_of(coordinator.self(), coordinator.replication().site) * replicas_per_site;
         std::array<NodeId, R::replication_factor> order;
         std::rotate_copy(replicas.begin(), replicas.begin() + static_cast<std::ptrdiff_t>(own), replicas.end(),
                          order.begin());
@@ -64,9 +65,9 @@ private:
     // Returns the minimum, over the sites that count, of the number of replicas that satisfy `has`.
     template <class Has>
     std::size_t least(Has has) noexcept {
-        std::size_t least = at_each_site;
-        for (auto site = Base::targets().begin(); site != Base::targets().begin() + counted_; site += at_each_site)
-            least = std::min(least, static_cast<std::size_t>(std::count_if(site, site + at_each_site, has)));
+        std::size_t least = replicas_per_site;
+        for (auto site = Base::targets().begin(); site != Base::targets().begin() + counted_; site += replicas_per_site)
+            least = std::min(least, static_cast<std::size_t>(std::count_if(site, site + replicas_per_site, has)));
         return least;
     }
 

@@ -68,11 +68,11 @@ public:
         coordinator_.learn_from(message);
         switch (static_cast<Phase>(phase_of(message) % 4)) {
         case Phase::versions:
-            return take_version(message);
+            return on_version(message);
         case Phase::update:
-            return take_update(message);
+            return on_update(message);
         case Phase::write:
-            return take_acknowledgement(message);
+            return on_acknowledgement(message);
         case Phase::dry_run:
             return take_dry_run(message);
         }
@@ -103,14 +103,14 @@ public:
         // hint may have been stored.
         if (phase_ == Phase::write && refusal_ && *refusal_ != Errc::unavailable && written_.replicas == 0 &&
             replicas_.count(State::asked) == 0 && !updater_must_sync_)
-            return fail(*refusal_, "write", "every reachable replica rejected the write: " + why_refused_);
+            return fail(*refusal_, "write", "every reachable replica rejected the write: " + refusal_reason_);
         const std::string so_far = std::to_string(replicas_.counted(written_.replicas)) + " of " +
                                    std::to_string(plan_->needed) + " required nodes responded";
         if (phase_ == Phase::write ? !sent_ : phase_ == Phase::versions || !sent_)
             return fail(Errc::unavailable, "write",
                         so_far + "; nothing was written: try again when more nodes are running");
         fail(Errc::unknown, "write",
-             so_far + (refusal_ ? ", and one rejected the write: " + why_refused_ : "") +
+             so_far + (refusal_ ? ", and one rejected the write: " + refusal_reason_ : "") +
                  "; the write may have taken effect or may still do so: read the key before retrying");
     }
 
@@ -138,7 +138,7 @@ private:
 
     void refuse(std::size_t alive, std::size_t needed) {
         fail(Errc::unavailable, "write",
-             std::to_string(alive) + " of " + replicas_.text() + " are reachable, but " + std::to_string(needed) +
+             std::to_string(alive) + " of " + replicas_.describe() + " are reachable, but " + std::to_string(needed) +
                  " are required; nothing was written");
     }
 
@@ -160,7 +160,7 @@ private:
 
     bool versions_known() const { return !done() && replicas_.count(State::answered) >= plan_->versions_needed; }
 
-    [[gnu::noinline]] void take_version(const Message& message) {
+    [[gnu::noinline]] void on_version(const Message& message) {
         if (phase_ != Phase::versions || done()) return;
         if (replicas_.record_reply(message.from, !message.error) == nullptr || message.error) return;
         if (message.cell) coordinator_.adopt(*message.cell);
@@ -240,7 +240,7 @@ private:
         return chosen;
     }
 
-    [[gnu::noinline]] void take_update(const Message& message) {
+    [[gnu::noinline]] void on_update(const Message& message) {
         if (phase_ != Phase::update || done() || message.from != updater_ || message.operation != update_tag_) return;
         if (message.is_busy && phase_of(message) != last_update_phase) {
             for (auto& target : replicas_.targets())
@@ -310,15 +310,15 @@ private:
     }
 
     // Sends no hint for a removed replica, whose successor gets the write from the other replicas.
-    void send_hint(const Target& target, NodeId keeper) {
-        if (keeper == no_node || !coordinator_.placement().is_member(target.replica)) return;
+    void send_hint(const Target& target, NodeId hint_holder) {
+        if (hint_holder == no_node || !coordinator_.placement().is_member(target.replica)) return;
         Message hint = write_message();
         hint.operation = 0;
         hint.hinted_for = target.replica;
         hint.sync_deferred = target.alive; // another sync for each write would slow down the replicas that keep up
         IgnoredReplies ignored;
         sent_ = true; // the hint may be delivered later
-        written_.hints += coordinator_.send(hint, keeper, ignored);
+        written_.hints += coordinator_.send(hint, hint_holder, ignored);
     }
 
     // Both prefer nodes that are not suspect.
@@ -343,13 +343,13 @@ private:
         return suspect;
     }
 
-    void take_acknowledgement(const Message& message) {
+    void on_acknowledgement(const Message& message) {
         if (phase_ != Phase::write) return;
         Target* const target = replicas_.record_reply(message.from, !message.error);
         if (target == nullptr) return;
         if (message.is_busy) return hand_off(*target);
         if (message.error) {
-            if (!refusal_) why_refused_ = message.payload;
+            if (!refusal_) refusal_reason_ = message.payload;
             if (!refusal_) refusal_ = message.error;
             return;
         }
@@ -387,7 +387,7 @@ private:
     bool sent_ = false;
     bool asking_ = false;
     std::optional<Errc> refusal_{}; // the first rejection
-    std::string why_refused_{};
+    std::string refusal_reason_{};
     std::string scratch_{}; // backing storage for the cell
     CellBuffer answered_{}; // the cell that a replica created in `update`
     std::optional<Cell> cell_{};

@@ -21,14 +21,14 @@ public:
     std::uint64_t hints_delivered() const noexcept { return hints_delivered_; }
 
 private:
-    static constexpr std::size_t bytes_at_once = 256 * 1024;
+    static constexpr std::size_t bytes_per_message = 256 * 1024;
 
     // Continues after the previous batch, to avoid scanning removed hints. Hints that changed in the meantime remain,
     // so it starts over until it finds none.
     Result<void> send_next() override {
-        if (!this->knows_shards()) // the hints may have been readdressed
+        if (!this->has_current_placement()) // the hints may have been readdressed
             return failure(Errc::unavailable, "deliver hints", "the ring's membership has changed: try again");
-        KVILT_TRY_ASSIGN(batch, hints_.next(to_, batch_.empty() ? nullptr : &batch_.back(), bytes_at_once));
+        KVILT_TRY_ASSIGN(batch, hints_.next(to_, batch_.empty() ? nullptr : &batch_.back(), bytes_per_message));
         const bool from_the_first = batch_.empty();
         batch_ = std::move(batch);
         if (batch_.empty()) {

@@ -36,7 +36,7 @@ public:
                                   std::vector<NodeId> lost = {})
         : SequentialOperation<Coordinator>(coordinator, "change members"), change_(std::move(change)),
           moves_max_(moves_max), lost_(std::move(lost)), table_(coordinator.placement().members()),
-          table_known_by_all_(true), number_(std::max(coordinator.fence_epoch(), table_.version) + 1) {}
+          table_known_by_all_(true), promised_epoch_(std::max(coordinator.fence_epoch(), table_.version) + 1) {}
 
     // Valid after success.
     const MemberTable& table() const noexcept { return table_; } // the latest table
@@ -45,19 +45,20 @@ public:
 
 private:
     Result<void> send_next() override {
-        if (!tells_) {
+        if (!is_adopt_phase_) {
             for (std::uint32_t node = 0; node < table_.members.size(); ++node)
-                if (must_know(table_, NodeId{node}) && !contains(asked_, NodeId{node})) {
+                if (must_learn(table_, NodeId{node}) && !contains(asked_, NodeId{node})) {
                     asking_ = NodeId{node};
                     times_ = this->coordinator().encode_latest_time();
-                    this->ask(asking_,
-                              {.kind = MessageKind::read_members, .new_fence_epoch = number_, .context = times_});
+                    this->ask(
+                        asking_,
+                        {.kind = MessageKind::read_members, .new_fence_epoch = promised_epoch_, .context = times_});
                     return {};
                 }
             KVILT_TRY(make_next_table());
             if (this->done()) return {};
         }
-        asking_ = next_to_tell();
+        asking_ = next_recipient();
         if (asking_ == no_node) {
             this->finish();
             return {};
@@ -66,16 +67,17 @@ private:
         this->ask(asking_, {.kind = MessageKind::adopt_members,
                             .new_fence_epoch = table_.version,
                             .context = times_,
-                            .payload = text_});
+                            .payload = encoded_table_});
         return {};
     }
 
     // A node that receives shards may have a new clock, which must not be behind purged tombstones.
     Result<void> handle_reply(const Message& reply) override {
         this->coordinator().adopt_times(reply.context);
-        this->coordinator().learn_fence_epoch(tells_ ? table_.version : number_); // that node now rejects older epochs
-        if (tells_) {
-            std::erase(untold_, asking_);
+        this->coordinator().learn_fence_epoch(is_adopt_phase_ ? table_.version
+                                                              : promised_epoch_); // that node now rejects older epochs
+        if (is_adopt_phase_) {
+            std::erase(yet_to_adopt_, asking_);
             return {};
         }
         asked_.push_back(asking_);
@@ -84,7 +86,7 @@ private:
         if (reply.has_hints) with_hints_.push_back(asking_);
         std::uint64_t version = 0;
         if (!reply.payload.empty()) {
-            auto table = MemberTable::read(reply.payload);
+            auto table = MemberTable::decode(reply.payload);
             if (!table) return failure(Errc::corruption, "change members", "a response is malformed");
             version = table->version;
             if (version > table_.version) {
@@ -96,7 +98,7 @@ private:
         return {};
     }
 
-    bool must_know(const MemberTable& table, NodeId node) const noexcept {
+    bool must_learn(const MemberTable& table, NodeId node) const noexcept {
         return table.is_member(node) && !(is_urgent() && change_.node == node) && !contains(lost_, node);
     }
     // Returns whether the change concerns a node that is down. That node cannot finish receiving shards, so the change
@@ -134,17 +136,18 @@ private:
             return member.state == MemberState::leaving || member.state == MemberState::dead;
         });
         settled_ = received && next.moves.empty() && all_gone && !needs_first_table && !has_no_data;
-        if (table_known_by_all_ && next.text() == table_.text() && !needs_first_table) {
+        if (table_known_by_all_ && next.encode() == table_.encode() && !needs_first_table) {
             this->finish();
             return {};
         }
-        next.version = number_ + 1;
+        next.version = promised_epoch_ + 1;
         if (next.moves != table_.moves) next.moves_version = next.version;
         for (std::uint32_t node = 0; node < next.members.size(); ++node)
-            if (must_know(next, NodeId{node}) || must_know(table_, NodeId{node})) untold_.push_back(NodeId{node});
+            if (must_learn(next, NodeId{node}) || must_learn(table_, NodeId{node}))
+                yet_to_adopt_.push_back(NodeId{node});
         table_ = std::move(next);
-        text_ = table_.text();
-        tells_ = true;
+        encoded_table_ = table_.encode();
+        is_adopt_phase_ = true;
         return {};
     }
 
@@ -188,34 +191,34 @@ private:
 
     // Returns a node whose move sources all know the table. Nodes that are no longer members come last, because they
     // may become unreachable soon.
-    NodeId next_to_tell() const noexcept {
+    NodeId next_recipient() const noexcept {
         for (const bool member : {true, false})
-            for (const NodeId node : untold_) {
+            for (const NodeId node : yet_to_adopt_) {
                 if (table_.is_member(node) != member) continue;
                 const bool waits = std::any_of(table_.moves.begin(), table_.moves.end(), [&](const ShardMove& move) {
-                    return move.to == node && contains(untold_, move.from);
+                    return move.to == node && contains(yet_to_adopt_, move.from);
                 });
                 if (!waits) return node;
             }
-        return untold_.empty() ? no_node : untold_.front();
+        return yet_to_adopt_.empty() ? no_node : yet_to_adopt_.front();
     }
 
     MemberChange change_;
     std::size_t moves_max_;
     std::vector<NodeId> lost_;
-    MemberTable table_;       // the latest known table, later the next one
-    bool table_known_by_all_; // among the nodes that have answered
-    std::uint64_t number_;    // fence epoch of the promises; the new table's version is one higher
-    bool tells_ = false;
+    MemberTable table_;            // the latest known table, later the next one
+    bool table_known_by_all_;      // among the nodes that have answered
+    std::uint64_t promised_epoch_; // fence epoch of the promises; the new table's version is one higher
+    bool is_adopt_phase_ = false;
     bool applied_ = false;
     bool settled_ = false;
     NodeId asking_ = no_node;
     std::vector<NodeId> asked_{};
     std::vector<std::uint64_t> received_{}; // NodeMembers::received_version() of each node
     std::vector<NodeId> with_hints_{};
-    std::vector<NodeId> untold_{};
-    std::string text_{};  // table_, encoded
-    std::string times_{}; // must stay valid until the message is sent
+    std::vector<NodeId> yet_to_adopt_{};
+    std::string encoded_table_{}; // table_, encoded
+    std::string times_{};         // must stay valid until the message is sent
 };
 
 } // namespace kvilt::cluster

@@ -36,7 +36,7 @@ public:
     } // keys whose tombstone was removed or whose stamp was pruned
 
 private:
-    enum class Phase : std::uint8_t { list, confirm, fence, forget };
+    enum class Phase : std::uint8_t { list, confirm, fence, drop };
 
     Result<void> send_next() override {
         const auto& placement = this->coordinator().placement();
@@ -47,23 +47,23 @@ private:
             this->ask(placement.replicas(shard_)[0], {.kind = MessageKind::list_tombstones, .shard = shard_});
             break;
         case Phase::confirm:
-            this->ask(placement.replicas(shard_)[home_],
+            this->ask(placement.replicas(shard_)[replica_index_],
                       {.kind = MessageKind::confirm_tombstones, .shard = shard_, .payload = key_digests_});
             break;
         case Phase::fence:
             while (node_ < placement.nodes() && !placement.is_member(NodeId{node_})) ++node_;
             if (node_ == placement.nodes())
-                begin_to_forget();
+                begin_drop();
             else
                 this->ask(NodeId{node_},
                           {.kind = MessageKind::fence, .new_fence_epoch = this->fence_epoch() + 1, .context = times_});
             break;
-        case Phase::forget: {
+        case Phase::drop: {
             const auto& [shard, key_digests] = confirmed_[shard_];
-            this->ask(placement.replicas(shard)[home_], {.kind = MessageKind::drop_tombstones,
-                                                         .new_fence_epoch = entered_,
-                                                         .shard = shard,
-                                                         .payload = key_digests});
+            this->ask(placement.replicas(shard)[replica_index_], {.kind = MessageKind::drop_tombstones,
+                                                                  .new_fence_epoch = entered_,
+                                                                  .shard = shard,
+                                                                  .payload = key_digests});
             break;
         }
         }
@@ -75,13 +75,13 @@ private:
         case Phase::list:
             key_digests_ = reply.payload;
             time_ = std::max(time_, reply.latest_time);
-            home_ = 0;
+            replica_index_ = 0;
             phase_ = Phase::confirm;
             if (key_digests_.empty()) next_shard();
             break;
         case Phase::confirm:
             key_digests_ = reply.payload;
-            if (++home_ < this->coordinator().replication_factor() && !key_digests_.empty()) break;
+            if (++replica_index_ < this->coordinator().replication_factor() && !key_digests_.empty()) break;
             if (!key_digests_.empty()) confirmed_.emplace_back(shard_, key_digests_);
             next_shard();
             break;
@@ -93,11 +93,11 @@ private:
             this->coordinator().adopt(time_);
             this->coordinator().learn_fence_epoch(this->fence_epoch() + 1); // that node now rejects older epochs
             break;
-        case Phase::forget:
-            if (++home_ < this->coordinator().replication_factor()) break;
+        case Phase::drop:
+            if (++replica_index_ < this->coordinator().replication_factor()) break;
             payload::for_each_key_digest(confirmed_[shard_].second,
                                          [this](const payload::KeyDigest&) { ++purged_keys_; });
-            home_ = 0;
+            replica_index_ = 0;
             if (++shard_ == confirmed_.size()) this->finish();
             break;
         }
@@ -114,14 +114,14 @@ private:
             hold_requests_(true);
     }
 
-    void begin_to_forget() {
+    void begin_drop() {
         this->coordinator().adopt(time_);
         this->set_fence_epoch(this->fence_epoch() + 1);
         this->coordinator().learn_fence_epoch(this->fence_epoch());
         if (hold_requests_) hold_requests_(false);
-        phase_ = Phase::forget;
+        phase_ = Phase::drop;
         shard_ = 0;
-        home_ = 0;
+        replica_index_ = 0;
     }
 
     std::function<void(bool)> hold_requests_;
@@ -129,7 +129,7 @@ private:
     ShardId shard_; // in the last phase: an index into confirmed_
     ShardId end_;
     std::uint64_t entered_;
-    std::size_t home_ = 0;
+    std::size_t replica_index_ = 0;
     std::uint32_t node_ = 0;
     std::string key_digests_{};
     std::uint64_t time_ = 0; // timestamp of the newest tombstone

@@ -51,9 +51,9 @@ public:
     std::uint64_t differing() const noexcept { return differing_; } // keys that differed
 
 private:
-    static constexpr std::size_t leaves_at_once = 64;
-    static constexpr std::size_t cells_at_once = 64;
-    static constexpr std::size_t bytes_at_once = 256 * 1024;
+    static constexpr std::size_t leaves_per_message = 64;
+    static constexpr std::size_t cells_per_message = 64;
+    static constexpr std::size_t bytes_per_message = 256 * 1024;
 
     enum class Phase : std::uint8_t { compare, list, exchange };
 
@@ -72,11 +72,11 @@ private:
     Result<void> handle_reply(const Message& reply) override {
         switch (phase_) {
         case Phase::compare:
-            return take_digests(reply);
+            return on_digests(reply);
         case Phase::list:
-            return take_key_digests(reply);
+            return on_key_digests(reply);
         case Phase::exchange:
-            return take_cells(reply);
+            return on_cells(reply);
         }
         return {};
     }
@@ -93,11 +93,11 @@ private:
         KVILT_TRY_ASSIGN(digests, comparer_.digests(leg_.shards, level_, nodes));
         digests_ = payload::decode_numbers<std::uint64_t>(digests);
         this->ask(leg_.peer,
-                  {.kind = MessageKind::digests, .tree_level = level_, .context = named_shards_, .payload = nodes});
+                  {.kind = MessageKind::digests, .tree_level = level_, .context = encoded_shards_, .payload = nodes});
         return {};
     }
 
-    Result<void> take_digests(const Message& reply) {
+    Result<void> on_digests(const Message& reply) {
         const auto theirs = payload::decode_numbers<std::uint64_t>(reply.payload);
         if (theirs.size() != nodes_.size()) return malformed();
         const SharedDigestTree tree(replica_store_.tree(), leg_.shards);
@@ -125,12 +125,12 @@ private:
             begin_next_leg();
             return {};
         }
-        const std::size_t end = std::min(listed_ + leaves_at_once, leaves_.size());
+        const std::size_t end = std::min(listed_ + leaves_per_message, leaves_.size());
         asked_leaves_.assign(leaves_.begin() + static_cast<std::ptrdiff_t>(listed_),
                              leaves_.begin() + static_cast<std::ptrdiff_t>(end));
         listed_ = end;
         const std::string leaves = payload::encode_numbers(asked_leaves_);
-        this->ask(leg_.peer, {.kind = MessageKind::keys, .context = named_shards_, .payload = leaves});
+        this->ask(leg_.peer, {.kind = MessageKind::keys, .context = encoded_shards_, .payload = leaves});
         return {};
     }
 
@@ -138,7 +138,7 @@ private:
         if (legs_.empty()) return this->finish();
         leg_ = std::move(legs_.back());
         legs_.pop_back();
-        named_shards_ = payload::encode_numbers(leg_.shards);
+        encoded_shards_ = payload::encode_numbers(leg_.shards);
         phase_ = Phase::compare;
         level_ = 0;
         nodes_.clear();
@@ -146,7 +146,7 @@ private:
         listed_ = 0;
     }
 
-    Result<void> take_key_digests(const Message& reply) {
+    Result<void> on_key_digests(const Message& reply) {
         KVILT_TRY_ASSIGN(ours, comparer_.key_digests(leg_.shards, asked_leaves_));
         std::map<std::pair<ShardId, Bytes>, std::uint64_t> here;
         payload::for_each_key_digest(ours, [&](const payload::KeyDigest& key_digest) {
@@ -183,7 +183,7 @@ private:
             return {};
         }
         std::string cells;
-        for (std::size_t count = 0; !to_send_.empty() && count < cells_at_once && cells.size() < bytes_at_once;
+        for (std::size_t count = 0; !to_send_.empty() && count < cells_per_message && cells.size() < bytes_per_message;
              ++count) {
             const RepairKey repair_key = std::move(to_send_.back());
             to_send_.pop_back();
@@ -191,7 +191,7 @@ private:
             sent_ += found;
         }
         std::string wanted;
-        for (std::size_t count = 0; !to_request_.empty() && count < cells_at_once; ++count) {
+        for (std::size_t count = 0; !to_request_.empty() && count < cells_per_message; ++count) {
             payload::append_key_digest(wanted, to_request_.back().shard, to_request_.back().key, 0);
             to_request_.pop_back();
         }
@@ -199,8 +199,8 @@ private:
         return {};
     }
 
-    Result<void> take_cells(const Message& reply) {
-        if (!this->knows_shards()) // this node may have given up or split these shards
+    Result<void> on_cells(const Message& reply) {
+        if (!this->has_current_placement()) // this node may have given up or split these shards
             return failure(Errc::unavailable, "repair", "the ring's membership has changed: try again");
         return replica_store_.write_and_sync(false, [&]() -> Result<void> {
             Result<bool> written = true;
@@ -224,7 +224,7 @@ private:
     bool compares_only_;
     RepairLeg leg_{};               // the current leg
     std::vector<RepairLeg> legs_{}; // the remaining legs
-    std::string named_shards_{};    // the current leg's shards, encoded; empty: all shared shards
+    std::string encoded_shards_{};  // the current leg's shards, encoded; empty: all shared shards
     std::uint64_t moves_version_ = 0;
     Phase phase_ = Phase::compare;
     std::uint8_t level_ = 0;

@@ -22,8 +22,8 @@ public:
     void start() final { advance(); }
 
     void reply(const Message& message) final {
-        if (done() || !waits_ || message.operation != tag(step_) || message.from != asked_) return;
-        waits_ = false;
+        if (done() || !awaits_reply_ || message.operation != tag(step_) || message.from != asked_) return;
+        awaits_reply_ = false;
         coordinator_.learn_from(message);
         bytes_ += message.bytes();
         if (message.error)
@@ -42,7 +42,7 @@ public:
     bool run_part(std::uint64_t bytes) {
         pause_at_ = bytes_ + std::max<std::uint64_t>(bytes, 1);
         advance();
-        if (waits_) expire();
+        if (awaits_reply_) expire();
         return this->done();
     }
 
@@ -61,21 +61,23 @@ protected:
         message.placement_version = placement_version_;
         message.fence_epoch = fence_epoch_;
         asked_ = node;
-        waits_ = true;
+        awaits_reply_ = true;
         bytes_ += message.bytes();
-        if (!coordinator_.send(message, node, *this) && waits_) expire();
+        if (!coordinator_.send(message, node, *this) && awaits_reply_) expire();
     }
 
     Coordinator& coordinator() noexcept { return coordinator_; }
     // Returns whether this node's placement is unchanged since the operation started.
-    bool knows_shards() const noexcept { return placement_version_ == coordinator_.placement().placement_version(); }
+    bool has_current_placement() const noexcept {
+        return placement_version_ == coordinator_.placement().placement_version();
+    }
     std::uint64_t fence_epoch() const noexcept { return fence_epoch_; }
     void set_fence_epoch(std::uint64_t fence_epoch) noexcept { fence_epoch_ = fence_epoch; } // for all later requests
 
 private:
     void advance() {
         advancing_ = true;
-        while (!done() && !waits_ && bytes_ < pause_at_)
+        while (!done() && !awaits_reply_ && bytes_ < pause_at_)
             if (auto asked = send_next(); !asked) finish(std::move(asked));
         advancing_ = false;
     }
@@ -86,7 +88,7 @@ private:
     std::uint64_t fence_epoch_;
     NodeId asked_ = no_node;
     unsigned step_ = 0;
-    bool waits_ = false;
+    bool awaits_reply_ = false;
     bool advancing_ = false;
     std::uint64_t bytes_ = 0;
     std::uint64_t pause_at_ = ~std::uint64_t{0}; // threshold for bytes_
