@@ -156,7 +156,11 @@ private:
         apply(step, state_.network.links());
         if (step.fault.node == no_node || step.fault.node.number >= state_.nodes.size()) return;
         Node& node = state_.nodes[step.fault.node.number];
-        if (state_.is_retired(node)) return;
+        if (state_.is_retired(node)) {
+            // A test may have restarted the node. Its timers are gone now, so its operations would never end.
+            if (node.is_running() && state_.network.links().down(node.self())) node.crash(CrashChoice::everything());
+            return;
+        }
         switch (step.fault.kind) {
         case Fault::Kind::crash:
         case Fault::Kind::lose_disk:
@@ -168,8 +172,6 @@ private:
             } else if (!state_.is_lost(node)) {
                 if (!node.is_running()) restart(node);
             } else {
-                // The node may already be running again, because nodes restart on their own after a power loss.
-                if (node.is_running()) node.crash(CrashChoice::everything());
                 replace(node);
             }
             break;
@@ -216,7 +218,6 @@ private:
         const auto verified = node.member().engine().verify();
         if (verified) return;
         ++state_.counts.damages;
-        node.crash(CrashChoice::everything());
         replace(node);
     }
 
@@ -228,14 +229,16 @@ private:
         const Result<void> restarted = node.restart();
         if (restarted && node.is_serving()) return;
         if (!restarted) ++state_.counts.damages;
+        // A node is read-only if it needs a compaction to make room for its first write, and an SSTable is corrupt.
         if (restarted || restarted.error() == Errc::corruption || restarted.error() == Errc::not_found ||
-            restarted.error() == Errc::incompatible)
+            restarted.error() == Errc::incompatible || restarted.error() == Errc::read_only)
             return replace(node);
         state_.require_success(restarted, "restarting a node");
     }
 
     // The node starts again with an empty disk.
     void replace(Node& node) {
+        if (node.is_running()) node.crash(CrashChoice::everything()); // its operations refer to the old engine
         const bool rebuilds = state_.options.rebuild != Rebuild::none;
         state_.set_lost(node, true);
         state_.network.links().restart(node.self());
