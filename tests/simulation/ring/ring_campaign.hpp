@@ -1,8 +1,6 @@
 // Runs ring simulations and prints how to replay a failure. KVILT_SEED runs a single seed, and KVILT_CAMPAIGN sets the
 // number of seeds. KVILT_CRASH_EVERY=n runs one in n seeds if no violation is expected, and otherwise stops at the
 // first violation. KVILT_STORM multiplies the length of the long runs with many faults.
-// expected, and stop at the first violation where one is; KVILT_STORM, how many times longer the long runs with many
-// faults are.
 #pragma once
 
 #include <kvilt/testing/sim/ring/ring_tester.hpp>
@@ -73,7 +71,8 @@ Options<Ring> without_faults(std::uint64_t seed, std::size_t nodes = 3) {
     return options;
 }
 
-// All kinds of faults. With odd seeds single bits on disks are damaged, with even ones a whole disk is lost.
+// All kinds of faults. With odd seeds single bits on disks are damaged, with even ones a whole disk is lost. The
+// other variations have coprime periods, so that all combinations occur.
 template <class Ring>
 Options<Ring> with_faults(std::uint64_t seed, std::size_t nodes = 4) {
     Options<Ring> options = without_faults<Ring>(seed, nodes);
@@ -84,6 +83,9 @@ Options<Ring> with_faults(std::uint64_t seed, std::size_t nodes = 4) {
     options.link.duplicate_ppm = 20'000;
     options.bit_flips = seed % 2 == 0 ? 0 : 4;
     options.faults = sim::ring_faults(seed, nodes, seed % 2 == 0 ? 1 : 0);
+    options.slow_disks = {.requests_max = 2 + seed % 11, .power_lost_percent = 10};
+    options.background_catch_up = seed % 7 < 4;
+    if (seed % 5 == 0) options.gossip = cluster::SwimOptions::every(5ms);
     return options;
 }
 
@@ -103,7 +105,7 @@ Options<Ring> wide(std::uint64_t seed, std::vector<double> weights) {
     options.faults = sim::Nemesis({.seed = seed,
                                    .nodes = weights.size(),
                                    .duration = 200ms * length,
-                                   .faults = 12 * length,
+                                   .faults = 14 * length,
                                    .fault_duration_min = 1ms,
                                    .fault_duration_max = 60ms,
                                    .down_max = 2,
@@ -150,6 +152,15 @@ sim::RingTally expect_no_violation(const Campaign<Ring>& of) {
     const std::string told = sim::RingTester<typename Ring::Parts>(of.make, of.promise).shrunk(tally.first_broken);
     FAIL_CHECK(told << "\n" << replay(tally.first_broken));
     return tally;
+}
+
+// Expects that the campaign has exercised every effect of slow and hung disks.
+inline void expect_slow_disks(const sim::RingTally& tally) {
+    CHECK(tally.slow_disks.delayed > 3 * tally.runs);
+    CHECK(tally.slow_disks.late > tally.runs / 10);
+    CHECK(tally.slow_disks.busy > tally.runs / 2);
+    CHECK(tally.slow_disks.lost_syncs > tally.runs / 10);
+    CHECK(tally.slow_disks.suspicions > tally.runs);
 }
 
 // Expects that some seeds break the promise: the campaign must find a known bug.

@@ -44,7 +44,7 @@ ring::Options<Ring> with_faults(std::uint64_t seed, const Shape& shape = {}) {
     options.faults = sim::Nemesis({.seed = seed,
                                    .nodes = shape.nodes + joins,
                                    .duration = duration,
-                                   .faults = calm ? 4u : 10u,
+                                   .faults = calm ? 5u : 12u,
                                    .fault_duration_min = 1ms,
                                    .fault_duration_max = 40ms,
                                    .down_max = 2,

@@ -40,6 +40,9 @@ void expect_no_violation(std::uint64_t seeds, std::size_t nodes, std::string (*p
     CHECK(tally.rebuilds > tally.runs / 10);
     CHECK(tally.repaired > tally.runs);
     CHECK(tally.purged_keys > 0);
+    if constexpr (!std::is_same_v<Ring, Async>) // its writes are done before any follower replies
+        CHECK(tally.background_catch_ups > tally.runs / 20);
+    ring::expect_slow_disks(tally);
 }
 
 std::string all_kept(const sim::RingVerdict& verdict) {

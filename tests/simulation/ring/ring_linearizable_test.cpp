@@ -19,6 +19,7 @@ TEST_CASE("single keys are linearizable under all faults") {
     CHECK(tally.hints_delivered > tally.runs / 5);
     CHECK(tally.repaired > tally.runs / 5);
     CHECK(tally.purged_keys > tally.runs / 50);
+    ring::expect_slow_disks(tally);
 }
 
 TEST_CASE("single keys are linearizable even if gossip often declares live nodes dead") {
@@ -97,6 +98,6 @@ TEST_CASE("a ring simulation is deterministic for a given seed") {
         return simulation.network().hash().value();
     };
     for (std::uint64_t seed = 1; seed <= 20; ++seed) CHECK(hash_of(seed) == hash_of(seed));
-    CHECK(hash_of(1) == 9779986681995453521u);
-    CHECK(hash_of(2) == 4793014579265385307u);
+    CHECK(hash_of(1) == 14459348543643937986u);
+    CHECK(hash_of(2) == 2573540453184657727u);
 }

@@ -28,7 +28,7 @@ Options cut_off(std::uint64_t seed) {
     options.clients.operations = 15;
     options.clients.think_time_max = 20ms;
     options.clients.every_site_percent = 20;
-    if (seed % 4 >= 2) options.gossip = cluster::SwimOptions::every(5ms);
+    if (seed % 4 == 3) options.gossip = cluster::SwimOptions::every(5ms);
     options.faults.push_back({.kind = sim::Fault::Kind::split, .start_us = 10'000, .end_us = 160'000, .group = 0b111});
     return options;
 }

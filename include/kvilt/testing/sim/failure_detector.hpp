@@ -5,14 +5,20 @@
 #include <kvilt/testing/sim/network.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
+#include <functional>
+#include <iterator>
+#include <utility>
+
 /// @cond
 namespace kvilt::sim {
 
-// By default, the detector is perfect: exactly the nodes that are down are dead. After use(), it defers to another
-// detector. While marked as mistaken, it answers at random. Not thread-safe.
+// By default, the detector is perfect: exactly the nodes that are down are dead, and those for which `is_slow` returns
+// true are suspect. After use(), it defers to another detector. While marked as mistaken, it answers at random. Not
+// thread-safe.
 class SimulatedFailureDetector final : public cluster::FailureDetector {
 public:
-    SimulatedFailureDetector(const Network& links, std::uint64_t seed) : links_(links), random_(seed) {}
+    SimulatedFailureDetector(const Network& links, std::function<bool(NodeId)> is_slow, std::uint64_t seed)
+        : links_(links), is_slow_(std::move(is_slow)), random_(seed) {}
 
     // `other` must stay alive until stop_faults() is called.
     void use(const cluster::FailureDetector& other) noexcept { other_ = &other; }
@@ -24,13 +30,16 @@ public:
     }
 
     Liveness liveness(NodeId node) const override {
-        if (other_ != nullptr && !mistaken_) return other_->liveness(node);
-        const bool is_dead = mistaken_ ? random_.below(2) == 0 : links_.down(node);
-        return is_dead ? Liveness::dead : Liveness::alive;
+        constexpr Liveness answers[] = {Liveness::alive, Liveness::suspect, Liveness::dead};
+        if (mistaken_) return answers[random_.below(std::size(answers))];
+        if (other_ != nullptr) return other_->liveness(node);
+        if (links_.down(node)) return Liveness::dead;
+        return is_slow_(node) ? Liveness::suspect : Liveness::alive;
     }
 
 private:
     const Network& links_;
+    std::function<bool(NodeId)> is_slow_;
     mutable DeterministicRandom random_;
     const cluster::FailureDetector* other_ = nullptr;
     bool mistaken_ = false;

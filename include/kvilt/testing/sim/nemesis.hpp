@@ -30,6 +30,8 @@ struct Fault {
         clock_skew,     ///< Temporarily offsets the wall clock of `node` by `amount` microseconds.
         clock_jump,     ///< Permanently offsets the wall clock of `node` by `amount` microseconds.
         wrong_detector, ///< Makes the failure detector of `node` give random answers.
+        slow_disk,      ///< Makes each sync of `node` take `amount` microseconds on average.
+        hung_disk,      ///< Keeps the syncs of `node` from completing. The node still gossips and reads from memory.
         join,           ///< Adds a new node with a capacity of `amount`.
         leave,          ///< Makes `node` hand over its shards and leave the ring.
         remove,         ///< Kills `node` permanently and removes it from the ring.
@@ -39,7 +41,7 @@ struct Fault {
         move_shard,     ///< Moves one replica of the shard that holds client key number `amount` to `node`.
     };
     /// The number of Kind values, excluding membership changes.
-    static constexpr std::size_t kinds = 10;
+    static constexpr std::size_t kinds = 12;
 
     Kind kind = Kind::crash;    ///< The type of the fault.
     std::uint64_t start_us = 0; ///< The start, in microseconds of simulated time.
@@ -66,10 +68,10 @@ using Faults = std::vector<Fault>;
 
 /// Returns a short description of the kind, such as `"lose disk"`.
 constexpr const char* name_of(Fault::Kind kind) noexcept {
-    constexpr const char* names[] = {"cut one way", "cut",          "split",      "pause",           "crash",
-                                     "lose disk",   "slow",         "clock skew", "clock jump",      "wrong detector",
-                                     "join",        "drain",        "remove",     "set capacity of", "replace",
-                                     "split at",    "move shard of"};
+    constexpr const char* names[] = {"cut one way",     "cut",          "split",      "pause",        "crash",
+                                     "lose disk",       "slow",         "clock skew", "clock jump",   "wrong detector",
+                                     "slow disk of",    "hung disk of", "join",       "drain",        "remove",
+                                     "set capacity of", "replace",      "split at",   "move shard of"};
     return names[static_cast<std::size_t>(kind)];
 }
 
@@ -94,6 +96,7 @@ struct NemesisOptions {
     std::size_t lost_disks_max = 0;
     Duration skew_max = 500ms;        ///< The maximum size of a clock skew or jump, in either direction.
     std::uint64_t slow_max = 20;      ///< The maximum Fault::amount of a slowdown. Must be at least 1.
+    Duration disk_latency_max = 20ms; ///< The maximum average duration of a sync on a slow disk. Must be positive.
     std::vector<Fault::Kind> kinds{}; ///< The kinds to choose from. Empty means all except membership changes.
 };
 
@@ -127,7 +130,7 @@ struct FaultStep {
 KVILT_DECL std::vector<FaultStep> steps_of(const Faults& faults);
 
 // Applies a step to the simulated network. The caller handles all other effects: reopening stores, discarding their
-// files, and disturbing clocks and failure detectors.
+// files, and disturbing disks, clocks and failure detectors.
 KVILT_DECL void apply(const FaultStep& step, Network& network);
 /// @endcond
 

@@ -74,6 +74,9 @@ KVILT_DECL Fault Nemesis::draw() {
     case Fault::Kind::slow:
         fault.amount = static_cast<std::int64_t>(1 + amount % options_.slow_max);
         break;
+    case Fault::Kind::slow_disk:
+        fault.amount = static_cast<std::int64_t>(1 + amount % to_us(options_.disk_latency_max));
+        break;
     case Fault::Kind::clock_skew:
     case Fault::Kind::clock_jump:
         fault.amount =

@@ -31,7 +31,7 @@ TEST_CASE("a seed yields the same fault schedule on every compiler") {
     };
     CHECK(hash_of_seed(1) == hash_of_seed(1));
     CHECK(hash_of_seed(1) != hash_of_seed(2));
-    CHECK(hash_of_seed(1) == 8'922'120'601'932'869'014U);
+    CHECK(hash_of_seed(1) == 17'067'060'420'093'153'558U);
 }
 
 TEST_CASE("schedules stay in their bounds and contain every kind of fault") {

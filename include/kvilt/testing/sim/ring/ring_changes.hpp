@@ -128,7 +128,8 @@ private:
         const std::size_t moves_max = 1 + state_.random.below(state_.options.moves_max);
         const MemberChange change = changes_.empty() ? MemberChange{} : changes_.front();
         via->launch(std::make_unique<ChangeMembers>(via->member().coordinator(), change, moves_max),
-                    {.retry_us = expire_us, .expire_us = expire_us}, [this, change](ChangeMembers* operation) {
+                    {.hedge_us = 0, .retry_us = expire_us, .expire_us = expire_us},
+                    [this, change](ChangeMembers* operation) {
                         operator_.end_turn();
                         if (operation != nullptr) finish_step(*operation, change);
                         schedule(operation != nullptr && operation->result() ? pause_us : retry_delay_us);

@@ -50,6 +50,7 @@ public:
         return true;
     }
     bool reachable(NodeId, NodeId) const override { return true; }
+    bool is_concurrent() const override { return true; }
 
     // The sink for receivers that reply asynchronously.
     ReplySink& reply_sink() noexcept { return reply_sink_; }

@@ -9,6 +9,7 @@
 #include <kvilt/testing/sim/node_clock.hpp>
 #include <kvilt/testing/sim/ring/ring_network.hpp>
 #include <kvilt/testing/sim/ring/running_operations.hpp>
+#include <kvilt/testing/sim/ring/slow_disk.hpp>
 
 #include <functional>
 #include <map>
@@ -42,7 +43,7 @@ struct ReadsDuringSync {
 /// @cond
 // Everything that the context refers to must outlive the node. Not thread-safe.
 template <class Ring>
-class RingNode final : public RingEndpoint {
+class RingNode final : public RingEndpoint, private SlowDisk::Owner {
 public:
     using P = typename Ring::P;
     using Member = cluster::Member<Ring>;
@@ -53,15 +54,22 @@ public:
         const typename Ring::Placement& placement; // the initial placement
         RingNetwork& network;
         typename Ring::StampClock* shared_clock;
+        cluster::LagObserver* lag_observer;
         std::uint64_t seed;
-        ReadsDuringSync reads_during_sync{};
-        std::function<void(NodeId)> power_lost{}; // called after the node has crashed
-        const cluster::TtlState<typename Ring::Threads>* ttl_state = nullptr;
+        ReadsDuringSync reads_during_sync;
+        SlowDisks slow_disks;
+        SlowDiskCounts& slow_disk_counts;
+        std::function<bool(NodeId)> is_slow;    // whether that node considers its own disk slow
+        std::function<void(NodeId)> power_lost; // called after the node has crashed
+        const cluster::TtlState<typename Ring::Threads>* ttl_state;
     };
 
     RingNode(NodeId self, const Context& context)
         : self_(self), context_(context), placement_(context.placement), clock_(context.network.links().queue()),
-          detector_(context.network.links(), mix(context.seed, 0xde7)), random_(mix(context.seed, 0x5b5)),
+          detector_(context.network.links(), context.is_slow, mix(context.seed, 0xde7)),
+          random_(mix(context.seed, 0x5b5)),
+          disk_(*this, {self, context.network, context.slow_disk_counts, context.slow_disks, Ring::has_leader,
+                        mix(context.seed, 0xd15c)}),
           operations_(self, context.network.links()) {
         context_.network.attach(self, *this);
     }
@@ -73,7 +81,8 @@ public:
     NodeClock& clock() noexcept { return clock_; }
     SimulatedFailureDetector& detector() noexcept { return detector_; }
     const typename Ring::Placement& placement() const noexcept { return placement_; }
-    MemoryWorld& world() noexcept { return *world_; }
+    MemoryWorld& world() noexcept override { return *world_; }
+    SlowDisk& disk() noexcept { return disk_; }
 
     // ---- start, restart and crash
 
@@ -118,7 +127,7 @@ public:
 
     // Simulates a power loss. The operations that the node coordinates get no response, and its disk keeps the synced
     // data plus the changes that `choice` selects.
-    void crash(const CrashChoice& choice) { end(world_->crash(choice)); }
+    void crash(const CrashChoice& choice) { end(disk_.crash(choice)); }
 
     // Flips a bit in a byte that was already on disk when the node last started. Such a byte is durable and cannot be
     // mistaken for a torn tail, so the corruption must be detected. Returns false if there is no such byte. Crash the
@@ -135,6 +144,7 @@ public:
         const auto& [where, length] = files[random.below(files.size())];
         const std::uint64_t offset = random.below(length);
         const auto mask = static_cast<unsigned char>(1u << random.below(8));
+        disk_.settle();
         KVILT_TRY(world_->flip(where, offset, mask));
         return true;
     }
@@ -149,9 +159,10 @@ public:
         operations_.launch(std::move(operation), timeouts, std::move(done));
     }
 
-    // Ends fault injection: reads are no longer delayed until a sync, and the failure detector is accurate again.
+    // Ends fault injection: reads are no longer delayed until a sync, and the disk and the failure detector recover.
     void stop_faults() {
         context_.reads_during_sync = {};
+        disk_.stop_faults();
         detector_.stop_faults();
     }
 
@@ -168,6 +179,14 @@ public:
     void receive_reply(const Message& reply) override { operations_.reply(reply); }
 
 private:
+    void execute(const Message& request, ReplySink& sink) override { member_->receive(request, sink); }
+
+    void lose_power(const CrashChoice& choice) override {
+        context_.network.links().crash(self_);
+        crash(choice);
+        context_.power_lost(self_);
+    }
+
     // ---- reads during a device sync
 
     void wait_for_sync(const Message& request) {
@@ -181,6 +200,7 @@ private:
     }
 
     void serve(const Message& request, ReplySink& sink) {
+        if (disk_.take(request)) return;
         syncing_request_ = true;
         member_->receive(request, sink);
         syncing_request_ = false;
@@ -189,8 +209,9 @@ private:
         context_.power_lost(self_);
     }
 
-    // Called when a request starts a sync. At this point, readers can see data that is not yet durable.
+    // Called when the engine starts a sync. At this point, readers can see data that is not yet durable.
     void on_device_sync() {
+        disk_.before_sync();
         if (!syncing_request_ || waiting_.empty()) return;
         syncing_request_ = false;
         for (const auto& request : std::exchange(waiting_, {}))
@@ -206,6 +227,7 @@ private:
     void end(std::unique_ptr<MemoryWorld> world) {
         serving_ = false;
         waiting_.clear();
+        disk_.reset();
         operations_.abandon();
         member_.reset();
         world_ = std::move(world);
@@ -214,24 +236,16 @@ private:
     Result<void> open(bool fresh) {
         engine::OptionsOf<P> options = context_.setting.engine;
         options.create = fresh;
-        if (context_.reads_during_sync.reads_percent != 0)
-            world_->on_call([this](const kvilt::Call& call) {
-                if (call.kind == CallKind::sync && !call.done) on_device_sync();
-            });
+        world_->on_call([this](const kvilt::Call& call) {
+            if (call.kind == CallKind::sync && !call.done) on_device_sync();
+        });
         Environment environment = world_->environment();
         environment.clock = &clock_;
         KVILT_TRY_ASSIGN(engine, Engine::open(std::move(options), "node", environment));
         if (!fresh) KVILT_TRY(record_files());
-        const cluster::RingContext<Ring> context{placement_,
-                                                 context_.network,
-                                                 environment,
-                                                 context_.setting.replication,
-                                                 context_.setting.conflict,
-                                                 &detector_,
-                                                 context_.shared_clock,
-                                                 nullptr,
-                                                 nullptr,
-                                                 context_.ttl_state};
+        const cluster::RingContext<Ring> context{
+            placement_, context_.network,      environment, context_.setting.replication, context_.setting.conflict,
+            &detector_, context_.shared_clock, nullptr,     context_.lag_observer,        context_.ttl_state};
         KVILT_TRY_ASSIGN(member, Member::open(self_, std::move(engine), context));
         member_ = std::move(member);
         return fresh ? record_files() : Result<void>{};
@@ -257,6 +271,7 @@ private:
     NodeClock clock_;
     SimulatedFailureDetector detector_;
     DeterministicRandom random_;
+    SlowDisk disk_;
     std::uint64_t disks_ = 0;
     std::unique_ptr<MemoryWorld> world_{};
     std::unique_ptr<MemoryWorld> after_power_loss_{}; // the disk as left by a power loss during a request

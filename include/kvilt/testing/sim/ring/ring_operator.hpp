@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <utility>
 
 /// @cond
@@ -21,7 +22,9 @@ public:
     using Node = typename State::Node;
     using Timeouts = typename State::Timeouts;
 
-    explicit RingOperator(State& state) : state_(state) {}
+    explicit RingOperator(State& state) : state_(state) {
+        state_.lag_observer.on_lagging = [this](NodeId follower) { catch_up_later(follower); };
+    }
 
     static constexpr std::uint64_t retry_delay_us = 5'000;
 
@@ -30,7 +33,7 @@ public:
     bool take_turn() noexcept { return !std::exchange(busy_, true); }
     void end_turn() noexcept { busy_ = false; }
 
-    static Timeouts timeouts() { return {.retry_us = expire_us, .expire_us = expire_us}; }
+    static Timeouts timeouts() { return {.hedge_us = 0, .retry_us = expire_us, .expire_us = expire_us}; }
 
     // ---- rebuilds
 
@@ -196,10 +199,30 @@ private:
                     });
     }
 
+    // Mirrors the repair scheduler of a store, which catches up the followers that client requests have left behind.
+    void catch_up_later([[maybe_unused]] NodeId follower) {
+        if constexpr (Ring::has_leader) {
+            if (!lagging_.insert(follower).second) return;
+            state_.queue.after(1 + state_.random.below(retry_delay_us), [this, follower] {
+                Node& node = state_.nodes[state_.random.below(state_.nodes.size())];
+                if (!node.is_serving()) return void(lagging_.erase(follower));
+                using RepairFollowers = typename Ring::RepairFollowers;
+                std::unique_ptr<RepairFollowers> repair(
+                    new RepairFollowers(node.member().coordinator(), follower, {}, {}, 0));
+                repair->skip_sweeps();
+                node.launch(std::move(repair), timeouts(), [this, follower](RepairFollowers* operation) {
+                    lagging_.erase(follower);
+                    if (operation != nullptr) state_.counts.background_catch_ups += operation->result().has_value();
+                });
+            });
+        }
+    }
+
     Network& links() noexcept { return state_.network.links(); }
 
     State& state_;
     bool busy_ = false;
+    std::set<NodeId> lagging_{}; // followers whose catch-up is scheduled or running
 };
 
 } // namespace kvilt::sim

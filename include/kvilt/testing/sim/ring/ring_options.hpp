@@ -55,6 +55,10 @@ struct RingOptions {
     /// guarantees are checked for its clients.
     std::optional<std::size_t> lost_site{};
     ReadsDuringSync reads_during_sync{}; ///< Makes some reads race with a sync, to expose dirty reads.
+    SlowDisks slow_disks{};              ///< Configures the nodes' behavior while their disks are slow or hung.
+    /// If true, a client's request leaves lagging followers to a background repair unless it needs them for its quorum,
+    /// as in a store that isolates slow disks. Applies only to rings with leaders.
+    bool background_catch_up = false;
     /// An optional hook that can modify, drop, duplicate or falsely acknowledge each message as it is sent. kvilt's own
     /// tests use it to inject protocol bugs.
     RingNetwork::Tamper tamper{};
@@ -81,6 +85,9 @@ struct RingCounts {
     std::uint64_t replacements = 0;    ///< Nodes that were replaced.
     std::uint64_t splits = 0;          ///< Shards that were split.
     std::uint64_t moved_shards = 0;    ///< Shards that moved between nodes.
+    /// Lagging followers that were repaired in the background; see RingOptions::background_catch_up.
+    std::uint64_t background_catch_ups = 0;
+    SlowDiskCounts slow_disks{}; ///< The effects of slow and hung disks.
 };
 
 } // namespace kvilt::sim

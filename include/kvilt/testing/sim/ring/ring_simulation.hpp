@@ -184,6 +184,14 @@ private:
         case Fault::Kind::wrong_detector:
             node.detector().set_mistaken(step.starts);
             break;
+        case Fault::Kind::slow_disk:
+            node.disk().set_latency(step.starts ? static_cast<std::uint64_t>(step.fault.amount) : 0);
+            watch_disks();
+            break;
+        case Fault::Kind::hung_disk:
+            node.disk().set_hung(step.starts);
+            watch_disks();
+            break;
         default:
             break;
         }
@@ -295,6 +303,33 @@ private:
         node.detector().use(gossip_->detector(node.self()));
     }
 
+    // ---- disk health
+
+    // Plays the role of cluster::Supervisor. It runs only until all disks have recovered, which keeps runs short.
+    void watch_disks() {
+        constexpr std::uint64_t interval_us = 1'000;
+        if (std::exchange(is_watching_disks_, true)) return;
+        state_.queue.after(interval_us, [this] {
+            is_watching_disks_ = false;
+            if (state_.stopping) return;
+            for (Node& node : state_.nodes) {
+                if (node.is_running() && !state_.model.paused(node.self())) assess_disk(node);
+                if (node.disk().is_degraded() || node.disk().is_slow()) watch_disks();
+            }
+        });
+    }
+
+    void assess_disk(Node& node) {
+        std::vector<std::uint64_t> others_us;
+        for (Node& other : state_.nodes)
+            if (&other != &node && other.is_running()) others_us.push_back(other.disk().measure_us());
+        node.disk().assess(cluster::typical_latency_us(std::move(others_us)));
+        if (!gossip_) return;
+        gossip_->act(node.self(), [&](cluster::SwimProtocol& protocol, std::uint64_t now_us, cluster::SwimOutput&) {
+            protocol.set_healthy(!node.disk().is_slow(), now_us);
+        });
+    }
+
     // ---- the end
 
     void run_until_idle() {
@@ -317,6 +352,7 @@ private:
     RingChanges<Ring> changes_;
     std::vector<std::int64_t> clocks_off_us_; // the skew set at the last restart
     std::size_t steps_left_ = 0;
+    bool is_watching_disks_ = false;
     std::optional<SwimNodes> gossip_{};
 };
 

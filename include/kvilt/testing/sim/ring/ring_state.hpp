@@ -15,6 +15,11 @@
 /// @cond
 namespace kvilt::sim {
 
+struct ForwardingLagObserver final : cluster::LagObserver {
+    void note_lagging(NodeId follower) override { on_lagging(follower); }
+    std::function<void(NodeId)> on_lagging{};
+};
+
 // Not movable, because nodes and events refer to it. Not thread-safe.
 template <class Ring>
 struct RingState {
@@ -42,10 +47,19 @@ struct RingState {
         const NodeId added{static_cast<std::uint32_t>(nodes.size())};
         lost.push_back(false);
         retired.push_back(false);
-        return nodes.emplace_back(
-            added, typename Node::Context{options.setting, placement, network, stamp_clock ? &*stamp_clock : nullptr,
-                                          mix(options.seed, added.number), options.reads_during_sync,
-                                          [this](NodeId of) { power_lost(nodes[of.number]); }, &ttl_state});
+        const typename Node::Context context{.setting = options.setting,
+                                             .placement = placement,
+                                             .network = network,
+                                             .shared_clock = stamp_clock ? &*stamp_clock : nullptr,
+                                             .lag_observer = options.background_catch_up ? &lag_observer : nullptr,
+                                             .seed = mix(options.seed, added.number),
+                                             .reads_during_sync = options.reads_during_sync,
+                                             .slow_disks = options.slow_disks,
+                                             .slow_disk_counts = counts.slow_disks,
+                                             .is_slow = [this](NodeId of) { return is_slow(of); },
+                                             .power_lost = [this](NodeId of) { power_lost(nodes[of.number]); },
+                                             .ttl_state = &ttl_state};
+        return nodes.emplace_back(added, context);
     }
 
     // The number of replicas by which the replication factor grows during this run.
@@ -53,6 +67,8 @@ struct RingState {
         return Ring::Replication::replication_factor -
                std::min(Ring::Replication::replication_factor, placement.copies());
     }
+
+    bool is_slow(NodeId node) { return node.number < nodes.size() && nodes[node.number].disk().is_slow(); }
 
     bool is_lost(const Node& node) const { return lost[node.self().number]; }
     void set_lost(const Node& node, bool is_lost) { lost[node.self().number] = is_lost; }
@@ -127,8 +143,9 @@ struct RingState {
     cluster::TtlState<typename Ring::Threads> ttl_state{};
     std::vector<bool> lost{};    // nodes whose disk is lost and not rebuilt yet
     std::vector<bool> retired{}; // nodes that have left or died and are never restarted
-    std::deque<Node> nodes{};
+    ForwardingLagObserver lag_observer{};
     RingCounts counts{};
+    std::deque<Node> nodes{};
     std::string violation{}; // the first unexpected failure
     bool stopping = false;   // all faults and clients are done
 };

@@ -4,9 +4,11 @@
 #include <kvilt/testing/sim/ring/ring_verdict.hpp>
 #include <kvilt/testing/sim/shrink.hpp>
 
+#include <algorithm>
 #include <array>
 #include <functional>
 #include <string>
+#include <tuple>
 #include <vector>
 
 namespace kvilt::sim {
@@ -33,6 +35,9 @@ struct RingTally {
     std::uint64_t replacements = 0;    ///< Nodes that were replaced.
     std::uint64_t splits = 0;          ///< Shards that were split.
     std::uint64_t moved_shards = 0;    ///< Shards that moved between nodes.
+    /// Lagging followers that were repaired in the background; see RingOptions::background_catch_up.
+    std::uint64_t background_catch_ups = 0;
+    SlowDiskCounts slow_disks{}; ///< The effects of slow and hung disks.
 
     /// Formats the totals as a one-line summary.
     std::string text() const {
@@ -42,7 +47,16 @@ struct RingTally {
                std::to_string(crashes) + " crashes, " + std::to_string(damages) + " disks found damaged, " +
                std::to_string(rebuilds) + " nodes rebuilt, " + std::to_string(hints_delivered) + " hints, " +
                std::to_string(repaired) + " cells repaired, " + std::to_string(purged_keys) + " tombstones purged" +
-               changes();
+               delays() + changes();
+    }
+
+    /// Formats the effects of slow disks as a suffix for text(), or returns an empty string if no request was delayed.
+    std::string delays() const {
+        if (slow_disks.delayed == 0) return {};
+        return ", " + std::to_string(slow_disks.delayed) + " requests delayed by disks, " +
+               std::to_string(slow_disks.late) + " late, " + std::to_string(slow_disks.busy) + " busy, " +
+               std::to_string(slow_disks.lost_syncs) + " syncs lost, " + std::to_string(slow_disks.suspicions) +
+               " disks found slow, " + std::to_string(background_catch_ups) + " background catch-ups";
     }
 
     /// Formats the membership counters as a suffix for text(), or returns an empty string if membership never changed.
@@ -56,18 +70,33 @@ struct RingTally {
 
 /// Returns a standard fault schedule for a ring of `nodes` nodes.
 ///
-/// The schedule has up to 10 faults of any kind within 200 ms. At most two nodes are down at the same time, and at most
-/// `lost_disks` disks are lost.
+/// The schedule has up to 3 slow or hung disks within 120 ms, and up to 10 faults of all other kinds within 200 ms. At
+/// most two nodes are down at the same time, and at most `lost_disks` disks are lost.
 inline Faults ring_faults(std::uint64_t seed, std::size_t nodes, std::size_t lost_disks) {
-    return Nemesis({.seed = seed,
-                    .nodes = nodes,
-                    .duration = 200ms,
-                    .faults = 10,
-                    .fault_duration_min = 1ms,
-                    .fault_duration_max = 60ms,
-                    .down_max = 2,
-                    .lost_disks_max = lost_disks})
-        .schedule();
+    using enum Fault::Kind;
+    Faults faults = Nemesis({.seed = seed,
+                             .nodes = nodes,
+                             .duration = 200ms,
+                             .faults = 10,
+                             .fault_duration_min = 1ms,
+                             .fault_duration_max = 60ms,
+                             .down_max = 2,
+                             .lost_disks_max = lost_disks,
+                             .kinds = {cut_one_way, cut_both, split, pause, crash, lose_disk, slow, clock_skew,
+                                       clock_jump, wrong_detector}})
+                        .schedule();
+    const Faults disk_faults = Nemesis({.seed = mix(seed),
+                                        .nodes = nodes,
+                                        .duration = 120ms,
+                                        .faults = 3,
+                                        .fault_duration_min = 5ms,
+                                        .fault_duration_max = 100ms, // longer than a client waits
+                                        .kinds = {slow_disk, hung_disk}})
+                                   .schedule();
+    faults.insert(faults.end(), disk_faults.begin(), disk_faults.end());
+    std::sort(faults.begin(), faults.end(),
+              [](const Fault& a, const Fault& b) { return std::tie(a.start_us, a) < std::tie(b.start_us, b); });
+    return faults;
 }
 
 /// Tests a consistency guarantee by running one RingSimulation per seed, and shrinks failures to a minimal example.
@@ -112,6 +141,8 @@ public:
             tally.replacements += simulation.counts().replacements;
             tally.splits += simulation.counts().splits;
             tally.moved_shards += simulation.counts().moved_shards;
+            tally.background_catch_ups += simulation.counts().background_catch_ups;
+            tally.slow_disks.add(simulation.counts().slow_disks);
             if (promise_(verdict).empty()) continue;
             if (tally.broken++ == 0) tally.first_broken = seed;
             if (stops) break;

@@ -1,4 +1,4 @@
-// The operations that a simulated node coordinates, with their timers for retries and expiry.
+// The operations that a simulated node coordinates, with their timers for hedging, retries and expiry.
 // docs/design/testing.md
 #pragma once
 
@@ -13,6 +13,7 @@
 namespace kvilt::sim {
 
 struct OperationTimeouts {
+    std::uint64_t hedge_us = 3'000; // the interval between calls of hedge(), or 0 for none
     std::uint64_t retry_us = 20'000;
     std::uint64_t expire_us = 60'000;
 };
@@ -57,6 +58,7 @@ private:
         virtual void report() = 0;
 
         std::unique_ptr<cluster::Operation> operation{}; // null if it was abandoned
+        EventQueue::Timer hedge{};
         EventQueue::Timer retry{};
         EventQueue::Timer expire{};
     };
@@ -69,7 +71,16 @@ private:
                                    [this, number] { act(number, [](cluster::Operation& of) { of.retry(); }); });
         call->expire = links_.after(node_, timeouts.expire_us,
                                     [this, number] { act(number, [](cluster::Operation& of) { of.expire(); }); });
+        if (timeouts.hedge_us != 0) schedule_hedge(*call, timeouts.hedge_us);
         act(number, [](cluster::Operation& of) { of.start(); });
+    }
+
+    void schedule_hedge(Call& call, std::uint64_t interval_us) {
+        call.hedge = links_.after(node_, interval_us, [this, number = call.operation->number(), interval_us] {
+            act(number, [](cluster::Operation& of) { of.hedge(); });
+            if (const auto found = calls_.find(number); found != calls_.end())
+                schedule_hedge(*found->second, interval_us);
+        });
     }
 
     template <class Act>
@@ -80,6 +91,7 @@ private:
         what(*call->operation);
         if (!call->operation->done()) return;
         calls_.erase(number);
+        links_.queue().cancel(call->hedge);
         links_.queue().cancel(call->retry);
         links_.queue().cancel(call->expire);
         call->report();
