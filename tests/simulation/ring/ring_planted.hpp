@@ -6,6 +6,8 @@
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/detail/ring/member.hpp>
 
+#include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -30,6 +32,8 @@ enum class Bug : std::uint8_t {
     value_beats_tombstone,
     drops_a_sibling,
     prunes_at_once,
+    timeout_is_unavailable, // a write that times out claims that it had no effect
+    counts_hedged_twice,    // once a read has been hedged, a reply also counts for the replicas that are still silent
 };
 
 // Used by everything below. Only one ring is simulated at a time.
@@ -176,10 +180,87 @@ private:
     }
 };
 
+// ---- client requests in rings without leaders
+
+// Runs the operation `Real`, which is final and so cannot be a base class.
+template <class Real>
+class Forwarding : public cluster::Operation {
+public:
+    explicit Forwarding(std::unique_ptr<Real> real) : Operation(real->number()), real_(std::move(real)) {}
+
+    void start() override {
+        real_->start();
+        follow();
+    }
+    void reply(const Message& message) override {
+        real_->reply(message);
+        follow();
+    }
+    void hedge() override {
+        real_->hedge();
+        follow();
+    }
+    void retry() override {
+        real_->retry();
+        follow();
+    }
+    void expire() override {
+        real_->expire();
+        follow();
+    }
+    const std::optional<Cell>& cell() const noexcept { return real_->cell(); }
+
+private:
+    void follow() {
+        if (real_->done()) finish(real_->result());
+    }
+
+    std::unique_ptr<Real> real_;
+};
+
+template <class Coordinator>
+class Write final : public Forwarding<cluster::WriteOperation<Coordinator>> {
+public:
+    using Real = cluster::WriteOperation<Coordinator>;
+    Write(Coordinator& coordinator, const cluster::WriteRequest& request)
+        : Forwarding<Real>(std::make_unique<Real>(coordinator, request)) {}
+
+    void expire() override {
+        if (bug == Bug::timeout_is_unavailable) return this->fail(Errc::unavailable, "write", "timed out");
+        Forwarding<Real>::expire();
+    }
+};
+
+template <class Coordinator>
+class Read final : public Forwarding<cluster::ReadOperation<Coordinator>> {
+public:
+    using Real = cluster::ReadOperation<Coordinator>;
+    Read(Coordinator& coordinator, Bytes key, ConsistencyLevel level)
+        : Forwarding<Real>(std::make_unique<Real>(coordinator, key, level)), nodes_(coordinator.placement().nodes()) {}
+
+    void hedge() override {
+        is_hedged_ = true;
+        Forwarding<Real>::hedge();
+    }
+    void reply(const Message& message) override {
+        Forwarding<Real>::reply(message);
+        if (bug != Bug::counts_hedged_twice || !is_hedged_) return;
+        Message copy = message;
+        for (copy.from = NodeId{0}; copy.from.number < nodes_ && !this->done(); ++copy.from.number)
+            Forwarding<Real>::reply(copy);
+    }
+
+private:
+    std::size_t nodes_;
+    bool is_hedged_ = false;
+};
+
 // `Correct` is a cluster::RingParts.
 template <class Correct>
 struct WithBugs : Correct {
     using Repair = planted::Repair<typename Correct::P, typename Correct::CoordinatorBase>;
+    using Write = planted::Write<typename Correct::Coordinator>;
+    using Read = planted::Read<typename Correct::Coordinator>;
 };
 template <class Correct>
     requires Correct::has_leader
