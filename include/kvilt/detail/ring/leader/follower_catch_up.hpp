@@ -98,10 +98,15 @@ protected:
     }
 
 private:
+    // Catches up one follower at a time, and suspects last, because a session blocks the sessions of other requests.
     void on_stalled() final {
-        for (std::size_t at = 0; at < followers_.size() && !this->done(); ++at)
-            if (std::exchange(followers_[at].is_postponed, false))
+        for (const bool is_suspect : {false, true})
+            for (std::size_t at = 0; at < followers_.size() && !this->done(); ++at) {
+                if (this->coordinator().suspects(followers_[at].node) != is_suspect) continue;
+                if (!std::exchange(followers_[at].is_postponed, false)) continue;
                 catch_up(followers_[at].node, GroupStatus(followers_[at].status), true);
+                if (at < followers_.size() && followers_[at].is_catching_up) return;
+            }
     }
 
     static constexpr std::size_t tries_max = 1'000; // operations of other nodes may interrupt this one
@@ -202,7 +207,7 @@ private:
     void begin_session(std::size_t at, const MissingWrites& missing_writes, bool continues) {
         // A follower accepts pages from one operation at a time, so concurrent threads would interrupt each other. Each
         // thread waits for its turn instead, and may then find that the follower has already caught up.
-        this->take_turn(this->coordinator().catch_up_mutex());
+        if (!this->take_session_turn(this->coordinator().catch_up_mutex())) return fail_follower(at);
         FollowerProgress& follower = followers_[at];
         const std::uint64_t before = std::exchange(follower.session, next_session());
         follower.replaces = missing_writes.replaces && !continues;

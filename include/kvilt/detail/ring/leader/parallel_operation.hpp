@@ -1,6 +1,7 @@
 // Base class for operations that send requests to several nodes concurrently and match each reply to its request.
 #pragma once
 
+#include <kvilt/detail/ring/isolation/client_request.hpp>
 #include <kvilt/detail/ring/leader/position.hpp>
 #include <kvilt/detail/ring/protocol/coordinator.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
@@ -136,7 +137,7 @@ protected:
     // wasted work, so an operation continues without the lock if its owner appears to be stuck.
     void take_turn(typename Coordinator::Mutex& mutex) {
         if (turn_.mutex() == &mutex) return;
-        end_turn();
+        turn_ = {};
         sending_turn_ = {};
         if constexpr (std::is_same_v<typename Coordinator::Mutex, std::timed_mutex>) {
             if (has_queues()) {
@@ -147,7 +148,28 @@ protected:
         }
         turn_ = std::unique_lock(mutex);
     }
-    void end_turn() noexcept { turn_ = {}; }
+    // Like take_turn(), for a catch-up session, which another operation's session would abort. With queues, the lock is
+    // therefore kept across take_turn(), and never bypassed. Returns false if a client's request times out first.
+    bool take_session_turn(typename Coordinator::Mutex& mutex) {
+        if constexpr (std::is_same_v<typename Coordinator::Mutex, std::timed_mutex>) {
+            if (has_queues()) {
+                turn_ = {};
+                sending_turn_ = {};
+                if (session_turn_) return true;
+                ClientRequest* const client = ClientRequest::current();
+                session_turn_ = std::unique_lock(mutex, std::defer_lock);
+                while (!session_turn_.try_lock_for(20ms))
+                    if (client != nullptr && steady_us() >= client->deadline_us()) return false;
+                return true;
+            }
+        }
+        take_turn(mutex);
+        return true;
+    }
+    void end_turn() noexcept {
+        turn_ = {};
+        session_turn_ = {};
+    }
     void end_turn_after_sending() noexcept { sending_turn_ = std::move(turn_); }
 
     // Returns whether there has been a fence since the operation started.
@@ -215,6 +237,7 @@ private:
     std::uint64_t bytes_ = 0;
     std::unique_lock<typename Coordinator::Mutex> turn_{};
     std::unique_lock<typename Coordinator::Mutex> sending_turn_{};
+    std::unique_lock<typename Coordinator::Mutex> session_turn_{}; // locked before turn_
 };
 
 } // namespace kvilt::cluster
