@@ -1,5 +1,6 @@
 // Measures the latency of three rings while one of three disks is healthy, 100 times slower, hung and healthy again,
-// and the time of a synced put when every sync is delayed. See docs/guides/slow_disks.md.
+// the time of a synced put when every sync is delayed, and memory use while a disk hangs.
+// See docs/guides/slow_disks.md.
 //
 // The output has one line for each quarter of a second, which docs/plots/slow_disk.gnuplot draws. Lines that begin
 // with "#" summarize each phase.
@@ -12,8 +13,11 @@
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <fstream>
 #include <string>
 #include <thread>
+#include <unistd.h>
+#include <utility>
 #include <vector>
 
 using namespace kvilt;
@@ -75,7 +79,8 @@ void run_client(Ring& ring, std::size_t client, const bench::Stopwatch& watch, c
 }
 
 template <class Ring>
-Phase run_phase(Ring& ring, const char* name, NodeId victim, Duration delay, const bench::Stopwatch& watch, double seconds) {
+Phase run_phase(Ring& ring, const char* name, NodeId victim, Duration delay, const bench::Stopwatch& watch,
+                double seconds) {
     ring.cluster().delay_disk(victim, delay).value();
     const double began = watch.seconds();
     Phase phase{name, began, began, began + seconds};
@@ -146,6 +151,33 @@ void measure_delayed_syncs(Ring& ring, const char* name) {
                 bench::median(delays));
 }
 
+double resident_mib() {
+    double total_pages = 0, resident_pages = 0;
+    std::ifstream("/proc/self/statm") >> total_pages >> resident_pages;
+    return resident_pages * static_cast<double>(::sysconf(_SC_PAGESIZE)) / 1_MiB;
+}
+
+// Writes new keys without syncs. The hung node is never taken down, so its queue stays full.
+template <class Ring>
+void measure_memory(std::size_t writes) {
+    const bench::TemporaryDirectory place(".");
+    typename Ring::Options options{.partition = {.nodes = 3}, .memory_bytes_max = 96_MiB};
+    options.replication.slow_disks.disk_timeout = never;
+    auto ring = Ring::open(place.path(), options).value();
+    ring.cluster().delay_disk(NodeId{1}, never).value();
+    const std::string value(100, 'v');
+    double peak_mib = 0;
+    for (std::size_t number = 1; number <= writes; ++number) {
+        (void)ring.put(std::to_string(mix(number)), value).value();
+        if (number % 1'000 == 0) peak_mib = std::max(peak_mib, resident_mib());
+        if (number % (writes / 4) != 0) continue;
+        std::printf("# one disk hangs, up to write %zu: at most %.0f MiB resident, and %.1f MiB queued\n", number,
+                    std::exchange(peak_mib, 0), static_cast<double>(ring.cluster().nodes()[1].queued_bytes) / 1_MiB);
+    }
+    ring.cluster().delay_disk(NodeId{1}, 0s).value();
+    ring.close().value();
+}
+
 template <class Ring>
 void measure(const char* name, double seconds) {
     const bench::TemporaryDirectory place(".");
@@ -159,12 +191,14 @@ void measure(const char* name, double seconds) {
 
 int main(int argc, char** argv) {
     const double seconds = argc > 1 ? std::atof(argv[1]) : 8;
-    if (!(seconds > 0)) {
-        std::fprintf(stderr, "usage: bench_slow_disk [SECONDS_PER_PHASE]\n");
+    if (!(seconds >= 0.1)) {
+        std::fprintf(stderr, "usage: bench_slow_disk [SECONDS_PER_PHASE], at least 0.1\n");
         return 2;
     }
     std::printf("# ring, seconds, p50 in ms, p99 in ms, requests, failures\n");
-    measure<RingOf<replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>>("last_write_wins", seconds);
+    using LastWriteWins = RingOf<replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
+    measure_memory<LastWriteWins>(static_cast<std::size_t>(seconds * 125'000));
+    measure<LastWriteWins>("last_write_wins", seconds);
     measure<RingOf<replication::Quorum<3, 2, 2>, conflict::VectorClock<>>>("vector_clocks", seconds);
     measure<RingOf<replication::LeaderFollower<3>, conflict::Overwrite>>("leaders", seconds);
 }
