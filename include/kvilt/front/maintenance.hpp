@@ -111,7 +111,7 @@ public:
     ///
     /// @retval Errc::invalid_argument close() was called from one of this store's callbacks or transactions. The store
     ///     stays open. See docs/reference/threads.md.
-    /// @retval Errc::io The final writes could not be made durable.
+    /// @retval Errc::io The final writes could not be made durable, or a disk of a ring is hung.
     /// @retval Errc::full The disk filled up during the final writes.
     /// @retval Errc::read_only An earlier failure had made the store read-only.
     /// @retval Errc::not_found The store's files were deleted while it was open.

@@ -132,7 +132,7 @@ public:
             (void)cluster_->begin_generation(node); // on failure, closing the node reports the error
         const auto stopped = cluster_->node_slot(node).detach();
         cluster_->node_slot(node).change_record([](auto& record) { record.stopped = true; });
-        return stopped == nullptr ? Result<void>{} : stopped->close();
+        return stopped == nullptr ? Result<void>{} : cluster_->close_detached(node, *stopped);
     }
 
     /// Simulates a process crash on one node by stopping it without writing or syncing anything. Unlike a node stopped
@@ -378,7 +378,7 @@ public:
     /// are created when you remove the last of the lost nodes. If you replace() the last lost node instead of removing
     /// it, call continue_moves() afterwards to create them.
     ///
-    /// @param node The node to remove. If it is still running, use leave() instead.
+    /// @param node The node to remove. If it is still running and its disk is not hung, use leave() instead.
     /// @param progress An optional callback, invoked after each batch of shards.
     /// @retval Errc::invalid_argument The node is running or unknown, or the ring would be left with fewer nodes than
     ///   replicas.

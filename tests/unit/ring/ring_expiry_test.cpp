@@ -223,6 +223,19 @@ TEST_CASE_TEMPLATE("maintain() reclaims expired values without a read", S, Ring,
     CHECK(keys_of(store) == "stays ");
 }
 
+TEST_CASE("maintain() frees the disk space of an idle ring in which most data has expired") {
+    MemoryWorld world;
+    auto store = open_ring<ring::Versioned>(world, 3);
+    for (int i = 0; i < 9; ++i) store.put(ring::key(i), std::string(1_MiB, 'v'), {.expires_in = 30min}).value();
+    store.put("stays", "value").value();
+    store.flush().value();
+    const std::uint64_t full_bytes = store.stats().disk_bytes();
+    world.clock().advance(1h);
+    CHECK(reclaim(store) == Reclaimed(9, 9));
+    CHECK(store.stats().disk_bytes() < full_bytes / 4);
+    CHECK(store.get("stays").value() == "value");
+}
+
 TEST_CASE_TEMPLATE("maintain() removes an expired value while a node is down and purges it later", S, ring::Leaders,
                    ring::Siblings) {
     MemoryWorld world;

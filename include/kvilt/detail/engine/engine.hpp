@@ -307,8 +307,9 @@ public:
         requires P::durable
     {
         const auto entered = state_->exclusive_use.enter();
-        if (State<P>::must_not_wait() && state_->log->synced() < state_->log->end()) return detail::would_wait();
-        KVILT_TRY(sync_to(state_->log->end()));
+        const LogPosition end = state_->log->end();
+        if (State<P>::must_not_wait() && state_->log->synced() < end) return detail::would_wait();
+        KVILT_TRY(sync_to(end));
         return state_->check_present();
     }
 

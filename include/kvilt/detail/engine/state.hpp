@@ -353,6 +353,7 @@ struct State {
 
     // Frees the segments that a finished scan was holding. Writers normally do this, but the store may be idle.
     void free_after_scan() noexcept KVILT_EXCLUDES(writer_lock, freeing) {
+        if (must_not_wait()) return;
         KVILT_TRY_BLOCK {
             epochs.collect();
             if (detail::UniqueLock lock(freeing); ready_segments.empty()) return;

@@ -229,8 +229,8 @@ public:
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         if constexpr (marks_first_ttl<C>)
             if (request.deadline != no_deadline && !ttl_state_.in_use()) {
-                const Supervisor::Impatience impatience(nodes_.supervisor()); // every node syncs the marker
-                KVILT_TRY(ttl_state_.enable(opening_, nodes_));
+                KVILT_TRY(ttl_state_.enable(opening_));
+                if (nodes_.supervisor() == nullptr) share_ttl_marker(); // otherwise the scheduler waits for the disks
             }
         bool must_prune = false;
         const auto write_once = [&](Coordinator& coordinator) -> Result<WriteSummary> {
@@ -361,20 +361,29 @@ public:
         const auto reserve = opening_.use_reserve();
         (void)begin_generation(); // on failure, closing the affected node reports the error
         std::vector<std::unique_ptr<Node>> members;
-        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node)
+        std::vector<std::shared_ptr<NodeDisk>> disks;
+        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
+            if (const IsolatedNode* const isolated = node_slot(NodeId{node}).isolated())
+                disks.push_back(isolated->current_run().disk);
             members.push_back(node_slot(NodeId{node}).detach());
+        }
         const auto close_one = [&](std::size_t number) -> Result<void> {
             if (members[number] == nullptr) return {};
-            // Without the record of a clean close, the next run compares the node with the others.
-            const bool is_behind = node_slot(NodeId{static_cast<std::uint32_t>(number)}).lacks_dropped_writes();
-            return is_behind ? members[number]->engine().close() : members[number]->close();
+            return close_detached(NodeId{static_cast<std::uint32_t>(number)}, *members[number]);
         };
-        for (Result<void>& closed : in_parallel(environment_.executor, members.size(), close_one))
-            KVILT_TRY(std::move(closed));
+        auto results = in_parallel(environment_.executor, members.size(), close_one);
+        for (const auto& disk : disks)
+            if (disk != nullptr && disk->is_fenced()) return disk->fenced_error();
+        for (Result<void>& closed : results) KVILT_TRY(std::move(closed));
         return {};
     }
 
     // ---- Access for ClusterAdmin and RepairScheduler
+
+    // Records a clean close only if the node has all writes. Otherwise, its next run is compared with the others.
+    Result<void> close_detached(NodeId node, Node& member) const {
+        return node_slot(node).lacks_dropped_writes() ? member.engine().close() : member.close();
+    }
 
     RingNodes<Ring>& nodes() noexcept { return nodes_; }
     const typename Ring::Placement& placement() const noexcept { return nodes_.placement(); }
@@ -398,6 +407,16 @@ public:
     RepairScheduler<Ring>& scheduler() noexcept { return *scheduler_; }
 
     // ---- Slow and hung disks
+
+    // A node that is skipped or fails to store the marker gets it at its next start.
+    void share_ttl_marker() {
+        (void)nodes_.each([this](NodeId, Node& member) -> Result<void> {
+            if constexpr (isolates_disks<Ring>)
+                if (nodes_.supervisor() != nullptr && isolated_disk_of(member.engine()).measure().stalled_us > 100'000)
+                    return {};
+            return ttl_state_.share_marker(member.metadata());
+        });
+    }
 
     bool is_congested(NodeId node) const {
         if (nodes_.supervisor() == nullptr) return false;
@@ -428,7 +447,12 @@ public:
             if (files == Files::abandoned) impatience.emplace_back(nodes_.supervisor());
             const NodeSlot<Ring>* const slot = find_slot(node);
             const auto disk = slot != nullptr ? slot->isolated()->current_run().disk : nullptr;
-            if (disk == nullptr) return impatience;
+            if (disk == nullptr) {
+                // A restart on a disk that is still slow would hold the operator's lock for many calls.
+                if (const NodeRecord record = slot != nullptr ? slot->record() : NodeRecord(); record.stalled)
+                    nodes_.disks().fence(record.directory);
+                return impatience;
+            }
             std::uint64_t timeout_us = to_us(nodes_.slow_disk_options().disk_timeout);
             if (files == Files::abandoned || slot->is_congested())
                 timeout_us = std::min(timeout_us, Supervisor::impatient_timeout_us);
@@ -809,7 +833,13 @@ private:
     // Calls act() for the engine of each running node, and returns the first error.
     Result<void> each_engine(kvilt::detail::FunctionRef<Result<void>(Engine&)> act) const {
         nodes_.drain();
-        return nodes_.each([&](NodeId, Node& member) { return act(member.engine()); });
+        return nodes_.each([&](NodeId, Node& member) {
+            Result<void> result = act(member.engine());
+            if constexpr (isolates_disks<Ring>) // a node with a fenced disk counts as down
+                if (nodes_.supervisor() != nullptr && isolated_disk_of(member.engine()).is_fenced())
+                    return Result<void>();
+            return result;
+        });
     }
 
     Options options_;

@@ -20,6 +20,12 @@ namespace kvilt::cluster {
 template <class Ring>
 inline constexpr bool isolates_disks = Ring::Threads::many && Ring::P::on_disk;
 
+// Requires an engine of a ring that has a supervisor.
+template <class Engine>
+NodeDisk& isolated_disk_of(Engine& engine) {
+    return *static_cast<const IsolatedFileSystem&>(*engine.disk().files).disk();
+}
+
 // The part of a NodeSlot that does not depend on the type of the node.
 template <ThreadsTag Threads>
 class NodeSlotBase : public Endpoint {
@@ -152,10 +158,7 @@ public:
         if constexpr (Ring::P::on_disk) directory = member_->engine().disk().directory;
         this->record_start(member_->metadata().is_first_run(), member_->metadata().lost_nothing(), directory);
         if constexpr (isolates_disks<Ring>)
-            if (isolation_) {
-                const auto& files = static_cast<const IsolatedFileSystem&>(*member_->engine().disk().files);
-                isolation_->begin_run(files.disk()->shared_from_this());
-            }
+            if (isolation_) isolation_->begin_run(isolated_disk_of(member_->engine()).shared_from_this());
         if (opens) this->open();
     }
 

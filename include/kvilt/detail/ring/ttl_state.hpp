@@ -29,15 +29,13 @@ public:
     bool in_use() const noexcept { return in_use_.load(std::memory_order_acquire); }
     void set_in_use() noexcept { in_use_.store(true, std::memory_order_release); }
 
-    // Call this before each write with a deadline. `opener` is a NodeOpener, and `nodes` is a RingNodes.
-    template <class Opener, class Nodes>
-    Result<void> enable(Opener& opener, Nodes& nodes) {
+    // Call this before each write with a deadline. `opener` is a NodeOpener.
+    template <class Opener>
+    Result<void> enable(Opener& opener) {
         if (in_use()) return {};
         const std::lock_guard lock(manifest_mutex_);
         KVILT_TRY(opener.add_ttl_marker());
         set_in_use();
-        // A node that fails to store the marker gets it at its next start.
-        (void)nodes.each([this](NodeId, auto& member) { return this->share_marker(member.metadata()); });
         return {};
     }
 

@@ -136,6 +136,20 @@ TEST_CASE("a request without a quorum times out and says whether it may have had
     world.heal();
 }
 
+TEST_CASE("an update that times out in the kernel has an unknown outcome") {
+    SlowWorld world;
+    auto options = synced<presets::Riak>();
+    options.log.segment_bytes_min = 1_MiB;
+    options.replication.slow_disks.request_timeout = 2s;
+    auto store = world.open<presets::Riak>(options);
+    store.put("first", "value").value();
+    store.sync().value();
+    world.hang([](const Call& call) { return call.kind == CallKind::write; });
+    const auto written = store.put("key", "value");
+    CHECK((!written && written.error() == Errc::unknown));
+    world.heal();
+}
+
 TEST_CASE("a read that misses memory is hedged") {
     SlowWorld world;
     auto options = synced<Careful>();
@@ -178,6 +192,43 @@ TEST_CASE_TEMPLATE("the queue of a hung node stays bounded, and the node catches
     CHECK(store.get(key((writes - 1) % 1'000), level::all).value() == value(writes - 1));
 }
 
+TEST_CASE("concurrent writers do not abort each other's catch-up of the follower that they need") {
+    SlowWorld world;
+    auto options = synced<SlottedLeaders>();
+    options.replication.slow_disks.request_timeout = 20s;
+    options.replication.recent_writes_max = 2; // so that a catch-up needs a session
+    auto store = world.open<SlottedLeaders>(options);
+    cut_off(store, {NodeId{0}});
+    for (int n = 0; n < 100; ++n) put_despite_failover(store, key(n), value(n));
+    world.hang_device(1);
+    std::jthread stuck([&] { (void)store.put("key", "value"); }); // gives the disk something to hang on
+    REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
+    store.cluster().heal_all();
+    std::atomic<int> failures{0};
+    {
+        std::vector<std::jthread> writers;
+        for (int writer = 0; writer < 4; ++writer)
+            writers.emplace_back([&] {
+                for (int n = 0; n < 20; ++n) failures += !store.put(key(n), "new") && !store.put(key(n), "new");
+            });
+    }
+    CHECK(failures == 0);
+    world.heal();
+}
+
+TEST_CASE("sync() skips a node whose disk has timed out, as it skips one that is down") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.log.sync = Sync::never;
+    options.replication.slow_disks.disk_timeout = 600ms;
+    auto store = world.open<Careful>(options);
+    store.put("key", "value").value();
+    world.hang_device(1);
+    CHECK(store.sync().has_value());
+    CHECK(world.stuck_calls() > 0);
+    world.heal();
+}
+
 TEST_CASE("a healthy node with a full queue misses no write") {
     SlowWorld world;
     auto options = synced<Careful>();
@@ -217,6 +268,53 @@ TEST_CASE("a call that exceeds the disk timeout crashes its node, which restarts
     CHECK(eventually([&] { return has_recovered(store, 1); }));
 }
 
+TEST_CASE("a node is taken down if the sync of one file hangs while its disk serves others") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.replication.slow_disks.disk_timeout = 600ms;
+    auto store = world.open<Careful>(options);
+    world.hang([](const Call& call) {
+        return is_on(call, 1) && call.kind == CallKind::sync && !call.path.contains("latency-probe");
+    });
+    store.put("key", "value").value();
+    REQUIRE(eventually([&] { return liveness(store, 1) == Liveness::dead; }));
+
+    // It may have acknowledged writes that no other node has, so it does not count as lost.
+    const auto rebuilt = store.cluster().rebuild(NodeId{2});
+    CHECK((!rebuilt && rebuilt.error() == Errc::unavailable));
+    world.heal();
+    CHECK(eventually([&] { return has_recovered(store, 1); }));
+}
+
+TEST_CASE("a node that was stopped with writes in its queue is repaired after the ring is reopened") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.log.segment_bytes_min = 1_MiB;
+    auto store = world.open<Careful>(options);
+    store.put("first", "value").value();
+    store.sync().value();
+    store.cluster().delay_disk(NodeId{1}, 300ms).value();
+    REQUIRE(eventually([&] { return store.put("key", "value") && liveness(store, 1) == Liveness::suspect; }));
+    for (int n = 0; n < 400; ++n) store.put(key(n), value(n)).value();
+    (void)store.cluster().stop(NodeId{1});
+    store.close().value();
+    store = world.open<Careful>(options);
+    while (store.cluster().maintain({.compare_every = never}).more) {
+    }
+    CHECK(store.cluster().differences().value() == 0);
+}
+
+TEST_CASE("TTLs make no request wait for a hung disk") {
+    SlowWorld world;
+    auto store = world.open<SlottedLeaders>(synced<SlottedLeaders>());
+    for (int n = 0; n < 20; ++n) store.put(key(n), "value", {.expires_in = 1ms}).value();
+    store.sync().value();
+    std::this_thread::sleep_for(std::chrono::milliseconds(2));
+    world.hang_even_writes(1);
+    for (int n = 0; n < 20; ++n) CHECK(store.get(key(n)).value() == std::nullopt);
+    world.heal();
+}
+
 TEST_CASE("no node is suspected or crashed when all disks stall together") {
     SlowWorld world;
     auto options = synced<Careful>();
@@ -225,7 +323,8 @@ TEST_CASE("no node is suspected or crashed when all disks stall together") {
     world.hang([](const Call& call) { return call.kind == CallKind::sync; });
     std::jthread writer([&] { CHECK(store.put("key", "value").has_value()); });
     CHECK(eventually([&] { return store.cluster().nodes()[0].disk_latency > 1s; }));
-    CHECK(store.cluster().health().empty());
+    CHECK(reports(store, ProblemKind::node_slow, 0));
+    for (std::uint32_t node = 0; node < 3; ++node) CHECK(liveness(store, node) == Liveness::alive);
     world.heal();
 }
 
@@ -268,7 +367,8 @@ TEST_CASE("close() abandons a stuck call, which keeps the node's directory locke
     world.hang_even_writes(1);
     write_and_read(store, 0, 20);
     REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
-    CHECK(!store.close().has_value());
+    const auto closed = store.close();
+    CHECK((!closed && closed.error() == Errc::io && closed.error().subject.contains("node-1")));
     world.hang([](const Call& call) { return is_on(call, 1) && call.kind == CallKind::write; });
     const auto lock = [&] { return world.memory().files().lock("ring/node-1", LockMode::exclusive); };
     CHECK(lock().error() == Errc::locked);

@@ -119,8 +119,12 @@ public:
         const std::uint64_t ended = inline_ended_.load();
         if (std::exchange(inline_seen_, ended) != ended || inline_begun_.load() == ended) inline_progress_us_ = now_us;
         std::uint64_t since_us = inline_progress_us_;
-        for (const auto& call : calls_) // a large sync may take long on a healthy disk, which completes small ones
-            since_us = std::min(since_us, std::max(call->began_us, call->kind == CallKind::sync ? last_sync_us_ : 0));
+        for (const auto& call : calls_) {
+            // A large sync may take long on a healthy disk, which completes small ones meanwhile. But the sync of a
+            // single file can also hang, so the others count as progress only for a while.
+            const std::uint64_t progress_us = call->kind == CallKind::sync ? last_sync_us_ : 0;
+            since_us = std::min(since_us, std::clamp(progress_us, call->began_us, call->began_us + sync_credit_us));
+        }
         auto sorted = sync_us_;
         std::sort(sorted.begin(), sorted.end());
         return {now_us - since_us, std::max(now_us - since_us, sorted[sorted.size() / 2])};
@@ -161,6 +165,7 @@ public:
 
 private:
     static constexpr std::size_t threads_max = 64;
+    static constexpr std::uint64_t sync_credit_us = 2'000'000;
 
     struct Call {
         explicit Call(CallKind of) : kind(of) {}

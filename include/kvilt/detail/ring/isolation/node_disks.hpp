@@ -48,6 +48,11 @@ public:
         return alive;
     }
 
+    void fence(const std::string& directory) const {
+        for (const auto& disk : all())
+            if (disk->directory() == directory) disk->fence();
+    }
+
     // The delay stays with the directory when its node restarts.
     void inject_delay(const std::string& directory, std::uint64_t delay_us) {
         const std::lock_guard lock(mutex_);

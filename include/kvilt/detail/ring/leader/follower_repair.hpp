@@ -42,8 +42,9 @@ public:
         : Base(coordinator), node_(node), local_handler_(std::move(local_handler)), lost_(std::move(lost)),
           moves_version_(moves_version) {}
 
-    // Skips the scan for tombstones left behind by an unfinished purge. Call before start().
-    void skip_sweeps() noexcept { skips_sweeps_ = true; }
+    // Catches up only the given node, and skips the scan for tombstones left behind by an unfinished purge. Call before
+    // start().
+    void only_catch_up_node() noexcept { only_catches_up_node_ = true; }
 
     std::uint64_t moves_version() const noexcept { return moves_version_; }
     std::uint64_t received() const noexcept { return this->cells_sent(); } // as in RepairOperation
@@ -162,6 +163,7 @@ private:
         sweeps_.reserve(R::replication_factor); // pending messages point into it
         for (const NodeId replica : this->replicas()) {
             if (replica == sent.node || (local_handler_ ? replica != node_ : !this->can_answer(replica))) continue;
+            if (only_catches_up_node_ && replica != node_) continue;
             ++waiting_;
             this->ask(replica, Purpose::confirm, round_, this->group_message(MessageKind::group_status));
         }
@@ -192,7 +194,8 @@ private:
 
     void on_caught_up(NodeId node) override {
         ++repaired_followers_;
-        if (local_handler_ || skips_sweeps_) return conclude(); // a rebuilt node has exactly what its leader has
+        if (local_handler_ || only_catches_up_node_)
+            return conclude(); // a rebuilt node has exactly what its leader has
         sweeps_.push_back({node, 0, {}, {}});
         sweep(sweeps_.size() - 1);
     }
@@ -287,7 +290,7 @@ private:
     LocalHandler local_handler_;
     std::vector<NodeId> lost_;
     std::uint64_t moves_version_;
-    bool skips_sweeps_ = false;
+    bool only_catches_up_node_ = false;
     GroupId at_ = 0;
     std::uint64_t round_ = 0;
     Leader asked_{};

@@ -150,7 +150,8 @@ public:
     // If the value of `key` has expired at `now`, erases it with the group's next write. Sets `current` to the key's
     // cell, which a concurrent write may have replaced. Does nothing if this node does not lead.
     Result<void> expire(ShardId shard, Bytes key, Deadline now, CellBuffer& current) {
-        KVILT_TRY_ASSIGN(lock, lock_for_client());
+        if (kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait(); // a read must not block on a write
+        const std::lock_guard lock(mutex_);
         KVILT_TRY(state_.reload_after_failure());
         if (leading_term() == 0) return {};
         KVILT_TRY_ASSIGN(present,

@@ -38,7 +38,7 @@ public:
         if (members_.lacks(request.shard) && targets_shard(request)) [[unlikely]] {
             Message reply = reply_to(request);
             const auto why = failure(Errc::unavailable, "serve", "this node is still receiving the shard");
-            return base_.refuse(reply, why.error(), sink);
+            return base_.refuse(request, reply, why.error(), sink);
         }
         handle_own(request, sink);
     }
@@ -72,7 +72,7 @@ public:
         if (served) served = dispatch(request, reply, sink);
         if (served) return;
         base_.count_failed_write(request, served.error());
-        base_.refuse(reply, served.error(), sink);
+        base_.refuse(request, reply, served.error(), sink);
     }
 
     std::uint64_t superseded_writes() const noexcept { return 0; } // a leader's writes never arrive late

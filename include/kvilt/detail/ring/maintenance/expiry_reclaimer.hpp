@@ -23,6 +23,8 @@ namespace kvilt::cluster {
 //    because the replica that it scanned may have been missing a value.
 // 3. The less a sweep has freed, the longer the pause before the next one, up to 20 times its own duration. A large
 //    ring with a trickle of expiring keys is therefore not scanned continuously.
+// 4. Once more data has expired than is left, every node is compacted, because an idle engine would keep the space. The
+//    cost of that is therefore bounded by the amount of expired data.
 //
 // Not thread-safe. The caller must not hold the operator's mutex.
 template <class Ring>
@@ -35,6 +37,7 @@ public:
     bool step([[maybe_unused]] MaintainReport& report,
               [[maybe_unused]] kvilt::detail::FunctionRef<void()> request_purge) {
         if constexpr (has_deadlines<C>) {
+            if (compact_next_node()) return true;
             if (!sweep_ && !start_sweep_if_due()) return false;
             const std::uint64_t begin_us = now_us();
             std::vector<std::string> expired;
@@ -53,6 +56,7 @@ private:
     static constexpr std::uint64_t retry_us = 60 * second_us;
     static constexpr std::uint64_t interval_max_us = 24 * 3'600 * second_us;
     static constexpr double pause_factor_max = 20;
+    static constexpr std::uint64_t compact_after_bytes = 8_MiB;
     static constexpr std::size_t batch_bytes = 1_MiB;
     static constexpr std::size_t overhead_bytes = 1_KiB; // charged to the batch for each key and each shard
 
@@ -61,6 +65,7 @@ private:
         std::string from{}; // the next key in `shard`
         std::uint64_t scanned_keys = 0;
         std::uint64_t expired_keys = 0;
+        std::uint64_t live_bytes = 0;
         std::uint64_t busy_us = 0;
         bool has_tombstones = false;
     };
@@ -107,7 +112,9 @@ private:
                 bytes += overhead_bytes + key.size() + cell.value.size();
                 ++sweep.scanned_keys;
                 sweep.has_tombstones = sweep.has_tombstones || C::values(cell) == 0;
-                if (const Deadline deadline = C::deadline(cell); deadline <= now)
+                const Deadline deadline = C::deadline(cell);
+                (deadline <= now ? expired_bytes_ : sweep.live_bytes) += key.size() + cell.value.size();
+                if (deadline <= now)
                     expired.emplace_back(key);
                 else
                     cluster_.ttl_state().note_deadline(deadline);
@@ -153,12 +160,30 @@ private:
         // A purge syncs and fences every node, so it must not run for each key in a stream of short TTLs.
         paused_until_us_ = now_us() + std::max(static_cast<std::uint64_t>(pause_us), purges ? second_us : 0);
         if (purges) cluster_.upkeep().has_tombstones.store(true); // if a node is down, purge after its repair
+        if (sweep.expired_keys != 0 && expired_bytes_ >= std::max(sweep.live_bytes, compact_after_bytes)) {
+            expired_bytes_ = 0;
+            next_compacted_ = 0;
+        }
         sweep_.reset();
         return purges;
     }
 
+    // Returns false if no compaction is due. An error makes the node read-only, which health() reports.
+    bool compact_next_node() {
+        if (next_compacted_ >= cluster_.placement().nodes()) {
+            next_compacted_ = no_node.number;
+            return false;
+        }
+        cluster_.node_slot(NodeId{next_compacted_++}).with([](Member<Ring>& member) {
+            (void)member.engine().compact();
+        });
+        return true;
+    }
+
     Cluster<Ring>& cluster_;
     std::optional<Sweep> sweep_{};
+    std::uint64_t expired_bytes_ = 0; // of one replica, since the last compaction
+    std::uint32_t next_compacted_ = no_node.number;
     std::uint64_t paused_until_us_ = 0;
     std::uint64_t replica_events_ = 0; // at the start of the last sweep
 };

@@ -100,7 +100,15 @@ private:
     // Returns true if the disk has been fenced, which makes all other problems of the node irrelevant.
     bool check_disk(NodeId node, const NodeRecord& record) {
         const IsolatedNode* const isolated = cluster_.node_slot(node).isolated();
-        if (isolated == nullptr || !(isolated->is_slow() || isolated->is_fenced())) return false;
+        if (isolated == nullptr) return false;
+        if (!isolated->is_slow() && !isolated->is_fenced()) {
+            const auto disk = isolated->current_run().disk;
+            if (const std::uint64_t stalled_us = disk ? disk->measure().stalled_us : 0; stalled_us >= 1'000'000)
+                add(ProblemKind::node_slow, node,
+                    "the disk of " + name_of(node) + " (" + record.directory + ") has not responded for " +
+                        duration(stalled_us) + ", and too few others are healthy to avoid it: requests may time out");
+            return false;
+        }
         add(ProblemKind::node_slow, node,
             name_of(node) + " is suspect because its disk (" + record.directory + ") has a latency of " +
                 std::to_string(isolated->latency_us() / 1'000) +

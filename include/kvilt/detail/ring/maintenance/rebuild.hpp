@@ -32,6 +32,11 @@ Result<std::vector<NodeId>> lost_nodes(Cluster<Ring>& cluster, NodeId except) {
     for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
         const NodeId other{number};
         if (other == except || !cluster.known(other) || cluster.node_slot(other).is_running()) continue;
+        if (const NodeRecord record = cluster.node_slot(other).record(); record.stalled && !record.stopped)
+            return failure(Errc::unavailable, "find lost nodes",
+                           "node " + std::to_string(number) +
+                               " has a hung disk and may hold data that no other node has: wait until it returns, or "
+                               "stop() it to accept the loss");
         const auto startable = cluster.check_startable(other);
         if (startable || startable.error() == Errc::locked || startable.error() == Errc::incompatible)
             return failure(Errc::unavailable, "find lost nodes",

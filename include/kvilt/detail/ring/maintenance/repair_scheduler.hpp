@@ -236,6 +236,9 @@ private:
         const std::unique_lock lock(mutex_, std::try_to_lock);
         if (!lock) return;
         const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        if constexpr (marks_first_ttl<typename Ring::Conflict>)
+            if (cluster_.ttl_state().in_use() && !std::exchange(has_shared_ttl_marker_, true))
+                cluster_.share_ttl_marker();
         run_tasks({.bytes_max = 16_MiB, .compare_every = never},
                   [this] { return restart_stalled_nodes() || catch_up_followers() || repair_missed_writes(); });
     }
@@ -291,10 +294,10 @@ private:
         if constexpr (Ring::has_leader && isolates_disks<Ring>)
             for (std::uint32_t number = 0; cluster_.nodes().supervisor() != nullptr && number < nodes(); ++number) {
                 IsolatedNode& follower = *cluster_.node_slot(NodeId{number}).isolated();
-                if (!follower.is_lagging() || !is_none_congested()) continue;
+                if (!follower.is_lagging() || cluster_.is_congested(NodeId{number})) continue;
                 run_repair([&](RepairWork& work) {
                     follower.set_lagging(false);
-                    (void)repairer_.repair_followers(NodeId{number}, work, /*skip_sweeps=*/true);
+                    (void)repairer_.repair_followers(NodeId{number}, work, /*only_node=*/true);
                 });
             }
         return false;
@@ -442,8 +445,9 @@ private:
         if (std::exchange(members_version_, members_version) != members_version) round_.reset();
         if (!round_) {
             if (now_us() < next_round_us_) return false;
-            round_.emplace(cluster_,
-                           now_us() >= next_full_round_us_ && is_due("compared", to_us(options_.compare_every)));
+            const std::uint64_t every_us = to_us(options_.compare_every);
+            const bool is_recent = last_full_round_us_ && now_us() - *last_full_round_us_ < every_us;
+            round_.emplace(cluster_, !is_recent && is_due("compared", every_us));
             if (!round_->has_work()) {
                 round_.reset();
                 return false;
@@ -464,7 +468,7 @@ private:
                 // A node that cannot store the time now gets another chance after the next round.
                 (void)cluster_.nodes().each(
                     [&](NodeId, Node& member) { return member.metadata().write("compared", wall_us()); });
-                next_full_round_us_ = now_us() + to_us(options_.compare_every);
+                last_full_round_us_ = now_us();
             }
             if (round_->is_full() || cluster_.upkeep().has_tombstones.load()) purge_from_ = 0;
         }
@@ -579,7 +583,7 @@ private:
     std::uint64_t next_move_us_ = 0;       // backoff after a failure
     std::optional<AntiEntropyRound<Ring>> round_{};
     std::uint64_t next_round_us_ = 0; // backoff after a failure
-    std::uint64_t next_full_round_us_ = 0;
+    std::optional<std::uint64_t> last_full_round_us_{};
     unsigned failed_rounds_ = 0;       // since the last success
     ShardId purge_from_ = ~ShardId{0}; // the next shard to purge, if in range
     std::uint32_t scrubbed_node_ = 0;  // the node being scrubbed
@@ -588,6 +592,7 @@ private:
     ExpiryReclaimer<Ring> expiry_reclaimer_{cluster_};
     std::uint64_t missed_writes_ = 0; // the total over all nodes when heal() last checked
     bool is_repairing_ = false;       // heal() is still repairing those writes
+    bool has_shared_ttl_marker_ = false;
     // Declared last, because their threads use the other fields.
     std::unique_ptr<Worker> worker_{};
     std::unique_ptr<Worker> healer_{};

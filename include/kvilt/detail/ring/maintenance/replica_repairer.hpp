@@ -151,11 +151,11 @@ public:
     }
 
     // Anti-entropy for rings with leaders: catches up the followers in the groups of `node`, or in all groups if it is
-    // no_node. `skip_sweeps` omits the scan for tombstones that an interrupted purge has left behind.
-    Result<void> repair_followers(NodeId node, RepairWork& work, bool skip_sweeps = false) const {
+    // no_node. With `only_node`, it leaves the other followers alone; see FollowerRepair::only_catch_up_node().
+    Result<void> repair_followers(NodeId node, RepairWork& work, bool only_node = false) const {
         const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
         typename Ring::RepairFollowers operation(cluster_.front_coordinator(), node);
-        if (skip_sweeps) operation.skip_sweeps();
+        if (only_node) operation.only_catch_up_node();
         Result<void> result = operation.run();
         work.comparisons += operation.repaired_followers();
         work.cells_sent += operation.cells_sent();

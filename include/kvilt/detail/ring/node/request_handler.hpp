@@ -31,7 +31,7 @@ public:
         Message reply = reply_to(request);
         if (const auto served = handle_admitted(request, reply, sink); !served) {
             if (request.hinted_for == no_node) count_failed_write(request, served.error());
-            refuse(reply, served.error(), sink);
+            refuse(request, reply, served.error(), sink);
         }
     }
 
@@ -49,13 +49,15 @@ public:
         if (writes && is_failed_write(error)) failed_writes_.fetch_add(1);
     }
 
-    void refuse(Message& reply, const Error& error, ReplySink& sink) {
+    void refuse(const Message& request, Message& reply, const Error& error, ReplySink& sink) {
         if constexpr (P::Threads::many)
             if (kvilt::detail::NoWait::absorb(error)) return;
         if (is_damage(error)) corruption_errors_.fetch_add(1);
         const std::string why = error.reason(); // the coordinator adds the operation name and error code
         const std::string time = coordinator_.encode_latest_time();
-        reply.error = error.code;
+        // A write that has timed out is still in the kernel, and may yet reach the log.
+        const bool has_timed_out = error.code == Errc::io && error.os_code == ETIMEDOUT;
+        reply.error = has_timed_out && request.kind == MessageKind::update ? Errc::unknown : error.code;
         reply.cell.reset();
         reply.payload = why;
         reply.fence_epoch = metadata_.fence_epoch(); // see Coordinator::learn_from

@@ -82,9 +82,14 @@ public:
     void hedge() override {
         if (done() || phase_ != Phase::write || !plan_->uses_fallback_nodes) return;
         Message write = write_message();
-        for (auto& target : replicas_.targets())
-            if (target.state == State::asked && target.asked == target.replica && coordinator_.suspects(target.replica))
-                write_to_fallback(write, target);
+        for (auto& target : replicas_.targets()) {
+            if (target.state != State::asked || target.asked != target.replica ||
+                !coordinator_.suspects(target.replica))
+                continue;
+            // The replica's own reply no longer counts afterwards, so another suspect is no improvement.
+            if (const NodeId fallback = first_fallback(); fallback != no_node && !coordinator_.suspects(fallback))
+                write_to(write, target, fallback);
+        }
     }
 
     // Sends the write to fallback nodes for replicas that have not answered, if the plan allows that.

@@ -209,7 +209,7 @@ private:
                 using RepairFollowers = typename Ring::RepairFollowers;
                 std::unique_ptr<RepairFollowers> repair(
                     new RepairFollowers(node.member().coordinator(), follower, {}, {}, 0));
-                repair->skip_sweeps();
+                repair->only_catch_up_node();
                 node.launch(std::move(repair), timeouts(), [this, follower](RepairFollowers* operation) {
                     lagging_.erase(follower);
                     if (operation != nullptr) state_.counts.background_catch_ups += operation->result().has_value();
