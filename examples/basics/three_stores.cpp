@@ -12,7 +12,7 @@ using Cache = Store<memtable::Cache<>>;
 // A WAL and an LSM tree
 using Durable = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
 // Dynamo-style replication
-using Ring = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, // on each node
+using Ring = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, // on each node
                    partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
 
 int main() {
