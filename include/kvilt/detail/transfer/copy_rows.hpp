@@ -139,7 +139,8 @@ inline DeadlineStamp deadline_after(std::chrono::microseconds left) {
 // A ring needs a second read to report a TTL, which a copy skips if the ring has never stored one.
 template <class Backend>
 bool may_have_ttls([[maybe_unused]] Backend& backend) {
-    if constexpr (requires { backend.ttl_state(); }) return backend.ttl_state().in_use();
+    if constexpr (Provides<Backend, Capability::replicated> && Provides<Backend, Capability::embedded>)
+        return backend.ttl_state().in_use();
     return true;
 }
 
