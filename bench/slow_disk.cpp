@@ -174,8 +174,7 @@ void measure_memory(std::size_t writes) {
         std::printf("# one disk hangs, up to write %zu: at most %.0f MiB resident, and %.1f MiB queued\n", number,
                     std::exchange(peak_mib, 0), static_cast<double>(ring.cluster().nodes()[1].queued_bytes) / 1_MiB);
     }
-    ring.cluster().delay_disk(NodeId{1}, 0s).value();
-    ring.close().value();
+    (void)ring.close(); // reports the hung disk
 }
 
 template <class Ring>
@@ -184,7 +183,6 @@ void measure(const char* name, double seconds) {
     auto ring = Ring::open(place.path(), {.partition = {.nodes = 3}}).value();
     measure_timeline(ring, name, seconds);
     measure_delayed_syncs(ring, name);
-    ring.close().value();
 }
 
 } // namespace

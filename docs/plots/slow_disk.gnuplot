@@ -12,11 +12,11 @@ set yrange [0.2:2000]
 set ylabel "put and get, ms"
 set grid y
 set lmargin 10
-set key right top horizontal
+set key right top samplen 2
 set object 1 rect from phase, graph 0 to 2 * phase, graph 1 fc rgb "#fbe9c4" fs solid noborder behind
 set object 2 rect from 3 * phase, graph 0 to 4 * phase, graph 1 fc rgb "#f6d3d3" fs solid noborder behind
-set label 1 "one disk is\n100 times slower" at 1.55 * phase, graph 0.88 center
-set label 2 "one disk\nhangs" at 3.55 * phase, graph 0.88 center
+set label 1 "slow disk" at 1.5 * phase, graph 0.88 center
+set label 2 "hung disk" at 3.5 * phase, graph 0.88 center
 
 array rings = ["last_write_wins", "vector_clocks", "leaders"]
 array titles = ["Quorum<3, 2, 2> with last-write-wins", "Quorum<3, 2, 2> with vector clocks", "LeaderFollower<3>"]

@@ -18,7 +18,7 @@ TEST_CASE("the writer lock excludes threads whichever way they acquire it") {
         writers.emplace_back([&, number] {
             for (int turn = 0; turn < turns; ++turn) {
                 if (number > 1)
-                    mutex.lock_with_backoff();
+                    (void)mutex.lock_with_backoff();
                 else if (number == 0 || !mutex.try_lock())
                     mutex.lock();
                 const int before = count;
@@ -39,7 +39,7 @@ TEST_CASE("every busy writer gets turns at the writer lock although none of them
     for (int number = 0; number < count; ++number)
         writers.emplace_back([&] {
             for (long turn = 1; satisfied.load() < count; ++turn) {
-                mutex.lock_with_backoff();
+                (void)mutex.lock_with_backoff();
                 if (turn == 50'000) ++satisfied;
                 mutex.unlock();
             }
