@@ -229,10 +229,10 @@ TEST_CASE("maintain() frees the disk space of an idle ring in which most data ha
     for (int i = 0; i < 9; ++i) store.put(ring::key(i), std::string(1_MiB, 'v'), {.expires_in = 30min}).value();
     store.put("stays", "value").value();
     store.flush().value();
-    const std::uint64_t full_bytes = store.stats().disk_bytes();
+    const std::uint64_t full_bytes = store.stats().table_bytes;
     world.clock().advance(1h);
     CHECK(reclaim(store) == Reclaimed(9, 9));
-    CHECK(store.stats().disk_bytes() < full_bytes / 4);
+    CHECK(store.stats().table_bytes < full_bytes / 4);
     CHECK(store.get("stays").value() == "value");
 }
 

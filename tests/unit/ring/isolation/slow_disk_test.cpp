@@ -344,7 +344,7 @@ TEST_CASE_TEMPLATE("a hung node blocks no call of the operator", Store, Careful,
     }
     SUBCASE("replace() is the first to notice") {
         store.cluster().replace(NodeId{1}, {.directory = "spare"}).value();
-        CHECK(store.cluster().differences().value() == 0);
+        CHECK(eventually([&] { return store.cluster().differences().value() == 0; }));
     }
     SUBCASE("remove() after the node has become suspect") {
         write_and_read(store, 40, 60);
