@@ -64,7 +64,8 @@ bool write_until(Ring& ring, NodeId node, Liveness expected, const char* event) 
         const Stopwatch put;
         ring.put("downloads", std::to_string(ms.size()), {.sync = true}).value();
         ms.push_back(put.seconds() * 1000);
-        status = ring.cluster().nodes()[node.number];
+        for (const NodeStatus& each : ring.cluster().nodes())
+            if (each.node == node) status = each;
     }
     std::sort(ms.begin(), ms.end());
     std::cout << "       " << std::left << std::setw(18) << event << std::right << "p50 " << ms[ms.size() / 2]
