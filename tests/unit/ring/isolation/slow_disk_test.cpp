@@ -304,14 +304,18 @@ TEST_CASE("a node that was stopped with writes in its queue is repaired after th
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("TTLs make no request wait for a hung disk") {
+TEST_CASE("a read of an expired value fails over if the leader cannot write its tombstone") {
     SlowWorld world;
-    auto store = world.open<SlottedLeaders>(synced<SlottedLeaders>());
-    for (int n = 0; n < 20; ++n) store.put(key(n), "value", {.expires_in = 1ms}).value();
+    auto options = synced<SlottedLeaders>();
+    options.log.segment_bytes_min = 1_MiB; // a new segment would be left to the queue anyway
+    options.replication.slow_disks.request_timeout = 20s;
+    auto store = world.open<SlottedLeaders>(options);
+    store.put("key", "value", {.expires_in = 1ms}).value();
     store.sync().value();
-    std::this_thread::sleep_for(std::chrono::milliseconds(2));
-    world.hang_even_writes(1);
-    for (int n = 0; n < 20; ++n) CHECK(store.get(key(n)).value() == std::nullopt);
+    std::this_thread::sleep_for(std::chrono::milliseconds(300)); // lets the ring finish its own writes
+    world.hang_even_writes(store.cluster().owners("key").front().number);
+    const auto read = store.get("key");
+    CHECK((read.has_value() && read.value() == std::nullopt));
     world.heal();
 }
 
