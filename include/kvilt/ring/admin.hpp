@@ -65,7 +65,7 @@ public:
         return cluster::HealthCheck<Cluster>(*cluster_).run();
     }
 
-    /// Returns what `observer` believes about every node, including itself, ordered by node number.
+    /// Returns the status of every node as seen by `observer`, including its own, ordered by node number.
     ///
     /// In a ring that isolates slow disks, the nodes gossip, so a view follows an event within about a second, and a
     /// node that is unreachable is `suspect` before it is `dead`. During a network partition, each side has its own

@@ -11,7 +11,7 @@
 
 namespace kvilt {
 
-/// What the failure detector believes about a node.
+/// The status of a node according to the failure detector.
 enum class Liveness : std::uint8_t {
     alive,   ///< The node responds normally.
     suspect, ///< The node has a slow disk or has missed a probe. Requests avoid it if they can.
@@ -26,7 +26,7 @@ constexpr const char* name_of(Liveness liveness) noexcept {
 /// One entry of a node's view of the ring, returned by ClusterAdmin::view().
 struct PeerView {
     NodeId node{};                       ///< The node that the entry describes.
-    Liveness liveness = Liveness::alive; ///< What the observer believes about it.
+    Liveness liveness = Liveness::alive; ///< Its status as seen by the observer.
 };
 
 /// A point-in-time description of one node, returned by ClusterAdmin::nodes().
@@ -38,7 +38,7 @@ struct NodeStatus {
     std::string directory{};            ///< The absolute path of its directory; empty for an in-memory ring.
     bool is_up = false;                 ///< Whether the node is running.
     std::optional<Error> down_reason{}; ///< The error that prevented the node from starting, if any.
-    Liveness liveness = Liveness::dead; ///< What most other nodes believe about it.
+    Liveness liveness = Liveness::dead; ///< Its status as seen by most other nodes.
     /// The recent time for a sync, or for how long the disk has been stalled. 0 unless the ring isolates slow disks.
     std::chrono::microseconds disk_latency{};
     std::uint64_t queued_bytes = 0;      ///< The memory used by requests that are waiting for the node.
