@@ -41,10 +41,12 @@ TEST_CASE_TEMPLATE("requests succeed while a disk hangs, and its node returns by
     write_and_read(store, 0, 30);
     world.hang_device(1);
     write_and_read(store, 30, 60);
-    REQUIRE(eventually([&] { return liveness(store, 1) == Liveness::suspect; }));
-    CHECK(reports(store, ProblemKind::node_slow, 1));
-    CHECK(store.cluster().nodes()[1].disk_latency >= 500ms);
-    CHECK(store.cluster().view(NodeId{0}).value()[1].liveness == Liveness::suspect);
+    // The node is usually just suspect. It is down if a catch-up or an operator's call has run into its disk.
+    REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
+    REQUIRE(eventually([&] { return liveness(store, 1) != Liveness::alive; }));
+    const NodeStatus status = store.cluster().nodes()[1];
+    CHECK((!status.is_up || status.disk_latency >= 500ms));
+    CHECK(eventually([&] { return store.cluster().view(NodeId{0}).value()[1].liveness != Liveness::alive; }));
     write_and_read(store, 60, 90);
     int scanned = 0;
     if constexpr (std::same_as<Store, SlottedLeaders>) store.scan(all(), [&](Bytes, Bytes) { ++scanned; }).value();
@@ -81,7 +83,7 @@ TEST_CASE_TEMPLATE("all replicas of a write sync at the same time", Store, Caref
     options.replication.slow_disks.latency_min = never;
     auto store = world.open<Store>(options);
     store.put("key", "elects the leader").value();
-    REQUIRE(eventually([&] { return store.cluster().differences().value() == 0; }));
+    REQUIRE(eventually([&] { return store.cluster().differences().value_or(1) == 0; }));
     store.sync().value();
     world.hang([](const Call& call) { return call.kind == CallKind::sync; });
     std::atomic<bool> acknowledged = false;
@@ -216,6 +218,30 @@ TEST_CASE("concurrent writers do not abort each other's catch-up of the follower
     world.heal();
 }
 
+TEST_CASE("a follower catches up if it rejects the last write after that write has returned") {
+    SlowWorld world;
+    auto options = synced<SlottedLeaders>();
+    options.log.segment_bytes_min = 1_MiB;
+    options.replication.slow_disks.latency_min = never;
+    auto store = world.open<SlottedLeaders>(options);
+    const auto led_by = [&](std::uint32_t node) {
+        int number = 0;
+        while (store.cluster().owners(key(number)).front().number != node) ++number;
+        return key(number);
+    };
+    for (const std::uint32_t leader : {0U, 1U}) store.put(led_by(leader), "elects the leader").value();
+    REQUIRE(eventually([&] { return has_recovered(store, 2); }));
+    cut_off(store, {NodeId{2}});
+    store.put(led_by(0), "missed").value();
+    store.cluster().heal_all();
+
+    world.hang_even_writes(2);
+    store.put(led_by(1), "blocks the queue").value();
+    store.put(led_by(0), "rejected").value();
+    world.heal();
+    CHECK(eventually([&] { return store.cluster().differences().value_or(1) == 0; }));
+}
+
 TEST_CASE("sync() skips a node whose disk has timed out, as it skips one that is down") {
     SlowWorld world;
     auto options = synced<Careful>();
@@ -348,7 +374,7 @@ TEST_CASE_TEMPLATE("a hung node blocks no call of the operator", Store, Careful,
     }
     SUBCASE("replace() is the first to notice") {
         store.cluster().replace(NodeId{1}, {.directory = "spare"}).value();
-        CHECK(eventually([&] { return store.cluster().differences().value() == 0; }));
+        CHECK(eventually([&] { return store.cluster().differences().value_or(1) == 0; }));
     }
     SUBCASE("remove() after the node has become suspect") {
         write_and_read(store, 40, 60);

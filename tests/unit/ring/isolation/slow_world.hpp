@@ -11,11 +11,16 @@
 
 namespace ring {
 
-// Polls until `condition` holds. The limit only keeps a broken test from hanging.
+// Polls until `condition` holds. The limit only keeps a broken test from hanging. Some conditions take locks that the
+// ring's own threads need, so polling takes at most half of the time.
 inline bool eventually(const std::function<bool()>& condition) {
-    for (int polls = 0; polls < 12'000; ++polls, std::this_thread::sleep_for(std::chrono::milliseconds(5)))
+    using Time = std::chrono::steady_clock;
+    for (const auto limit = Time::now() + std::chrono::minutes(2); Time::now() < limit;) {
+        const auto began = Time::now();
         if (condition()) return true;
-    return false;
+        std::this_thread::sleep_for(Time::now() - began + std::chrono::milliseconds(5));
+    }
+    return condition();
 }
 
 inline bool is_on(const Call& call, std::uint32_t node) { return call.path.contains("node-" + std::to_string(node)); }

@@ -51,7 +51,7 @@ public:
 
     // The number of events after which the node lacks writes that it was sent.
     std::uint64_t missed_writes() const noexcept { return missed_writes_.load() + queue_.failures(); }
-    // Whether a leader has found that the node is behind.
+    // Whether the node may be behind a leader: it has rejected a write, or requests have avoided it for a while.
     bool is_lagging() const noexcept { return lagging_.load(); }
     void set_lagging(bool lagging) noexcept { lagging_.store(lagging); }
 
@@ -83,7 +83,9 @@ public:
     // Has no effect if the node has stopped or restarted since `run`.
     void assess(const Run& run, const Assessment& assessment) {
         const std::lock_guard lock(mutex_);
-        if (run.number == run_.number) assign(assessment);
+        if (run.number != run_.number) return;
+        if (is_suspect() && !assessment.is_suspect) set_lagging(true);
+        assign(assessment);
     }
     bool is_suspect() const noexcept { return suspect_.load(std::memory_order_relaxed); }
     bool is_slow() const noexcept { return slow_.load(); }

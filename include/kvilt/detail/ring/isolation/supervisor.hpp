@@ -23,9 +23,9 @@ namespace kvilt::cluster {
 // Thread-safe. The nodes, the disks and the network must outlive it.
 class Supervisor {
     struct Waiter {
-        std::uint64_t since_us;
         std::string directory;
         std::uint64_t timeout_us;
+        std::uint64_t ticks = 0; // its age, which does not grow while the whole process is stalled
     };
 
 public:
@@ -60,8 +60,7 @@ public:
         Impatience(Supervisor* supervisor, std::string directory, std::uint64_t timeout_us) : supervisor_(supervisor) {
             if (supervisor_ == nullptr) return;
             const std::lock_guard lock(supervisor_->mutex_);
-            waiter_ = supervisor_->waiters_.insert(supervisor_->waiters_.end(),
-                                                   {steady_us(), std::move(directory), timeout_us});
+            waiter_ = supervisor_->waiters_.insert(supervisor_->waiters_.end(), {std::move(directory), timeout_us});
         }
         Impatience(const Impatience&) = delete;
         Impatience& operator=(const Impatience&) = delete;
@@ -80,7 +79,7 @@ private:
     static constexpr Duration tick_interval = 25ms;
     static constexpr std::uint64_t probe_interval_us = 250'000;
     // A waiter that is younger than this is probably not waiting for the stalled disk.
-    static constexpr std::uint64_t impatient_after_us = 500'000;
+    static constexpr std::uint64_t impatient_after_ticks = 20;
     // The time that a restarted node has to refute the news of its death.
     static constexpr std::uint64_t grace_us = 1'000'000;
 
@@ -100,8 +99,9 @@ private:
         const std::uint64_t now_us = steady_us();
         follow_restarts(now_us);
         judge_disks(now_us);
+        for (Waiter& waiter : waiters_) ++waiter.ticks;
         for (const auto& disk : disks_.all())
-            if (!disk->is_fenced() && must_fence(*disk, now_us)) disk->fence();
+            if (!disk->is_fenced() && must_fence(*disk)) disk->fence();
         gossip(now_us);
         for (std::uint32_t number = 0; number < nodes_.size(); ++number) {
             const Watched& each = nodes_[number];
@@ -156,7 +156,7 @@ private:
             if (each.swim && is_any_in_doubt) each.run.disk->probe(probe_interval_us);
     }
 
-    bool must_fence(NodeDisk& disk, std::uint64_t now_us) const {
+    bool must_fence(NodeDisk& disk) const {
         const std::uint64_t stalled_us = disk.measure().stalled_us;
         if (stalled_us == 0) return false;
         if (stalled_us > probe_interval_us) disk.probe(probe_interval_us); // tells a large sync from a hung disk
@@ -167,7 +167,7 @@ private:
         return std::any_of(waiters_.begin(), waiters_.end(), [&](const Waiter& waiter) {
             if (stalled_us < waiter.timeout_us) return false;
             if (!waiter.directory.empty()) return waiter.directory == disk.directory();
-            return is_running && is_outlier && now_us > waiter.since_us + impatient_after_us;
+            return is_running && is_outlier && waiter.ticks > impatient_after_ticks;
         });
     }
 

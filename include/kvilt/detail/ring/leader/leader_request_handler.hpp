@@ -356,8 +356,11 @@ private:
         const Position at = C::position(*request.cell);
         if (at.term != request.term)
             return failure(Errc::corruption, "follow", "the write belongs to a different term");
-        return answer(group, group.replicate(leader_of(request), before, at, request.shard, request.key, *request.cell),
-                      request, reply, sink);
+        const auto status = group.replicate(leader_of(request), before, at, request.shard, request.key, *request.cell);
+        // The follower reports the gap itself, because a write that has its quorum no longer reads replies.
+        if (status && !status->done && coordinator_.lag_observer() != nullptr)
+            coordinator_.lag_observer()->note_lagging(coordinator_.self());
+        return answer(group, status, request, reply, sink);
     }
 
     Result<void> read_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {

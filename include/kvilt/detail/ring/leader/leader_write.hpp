@@ -81,10 +81,7 @@ private:
     }
 
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
-        if (sent.purpose == Purpose::append_write) {
-            if (!status.done && this->has_queues()) this->coordinator().lag_observer()->note_lagging(sent.node);
-            return this->catch_up_if_needed(sent.node, status, !this->done());
-        }
+        if (sent.purpose == Purpose::append_write) return this->catch_up_if_needed(sent.node, status, !this->done());
         if (sent.purpose == Purpose::confirm) {
             if (status.has(C::position(*cell_.cell()))) on_caught_up(sent.node);
             return;

@@ -289,15 +289,20 @@ private:
         return true;
     }
 
-    // See FollowerCatchUp::catch_up_if_needed(). If this fails, the follower's next write asks for it again.
+    // See FollowerCatchUp::catch_up_if_needed(). A failed attempt is repeated, because no further write may come.
     bool catch_up_followers() {
         if constexpr (Ring::has_leader && isolates_disks<Ring>)
             for (std::uint32_t number = 0; cluster_.nodes().supervisor() != nullptr && number < nodes(); ++number) {
-                IsolatedNode& follower = *cluster_.node_slot(NodeId{number}).isolated();
-                if (!follower.is_lagging() || cluster_.is_congested(NodeId{number})) continue;
+                const NodeId node{number};
+                IsolatedNode& follower = *cluster_.node_slot(node).isolated();
+                if (!follower.is_lagging() || cluster_.is_congested(node) || !cluster_.known(node)) continue;
+                if (now_us() < cluster_.node_slot(node).record().next_catch_up_us) continue;
                 run_repair([&](RepairWork& work) {
                     follower.set_lagging(false);
-                    (void)repairer_.repair_followers(NodeId{number}, work, /*only_node=*/true);
+                    if (repairer_.repair_followers(node, work, /*only_node=*/true)) return;
+                    follower.set_lagging(true);
+                    cluster_.node_slot(node).change_record(
+                        [&](NodeRecord& record) { record.next_catch_up_us = now_us() + second_us; });
                 });
             }
         return false;
@@ -461,7 +466,9 @@ private:
 
     void end_round() {
         if (round_->failed()) {
-            next_round_us_ = now_us() + (60 * second_us << std::min(failed_rounds_++, 6U)); // up to an hour
+            // With a supervisor, a round also fails if a disk stalls briefly, so the first retries come sooner.
+            const std::uint64_t first_wait_us = (cluster_.nodes().supervisor() != nullptr ? 1 : 60) * second_us;
+            next_round_us_ = now_us() + std::min(first_wait_us << std::min(failed_rounds_++, 12U), 3'840 * second_us);
         } else {
             failed_rounds_ = 0;
             if (round_->is_full()) {

@@ -31,6 +31,7 @@ struct NodeRecord {
     std::uint64_t attempts = 0;              // failed attempts since the last success
     std::optional<Error> why_not_mended{};   // error of the latest failed attempt
     std::uint64_t failing_since_us = 0;      // time of the first of those attempts
+    std::uint64_t next_catch_up_us = 0;      // earliest time at which to repeat a failed catch-up with its leaders
 };
 
 // Ring-wide state shared by repair and membership changes.
