@@ -201,7 +201,8 @@ TEST_CASE("concurrent writers do not abort each other's catch-up of the follower
     options.replication.recent_writes_max = 2; // so that a catch-up needs a session
     auto store = world.open<SlottedLeaders>(options);
     cut_off(store, {NodeId{0}});
-    for (int n = 0; n < 100; ++n) put_despite_failover(store, key(n), value(n));
+    for (int n = 0; n < 100; ++n) // the store's own coordinator would still reach node 0
+        REQUIRE(eventually([&] { return store.via(NodeId{2}).put(key(n), value(n)).has_value(); }));
     world.hang_device(1);
     std::jthread stuck([&] { (void)store.put("key", "value"); }); // gives the disk something to hang on
     REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
@@ -232,7 +233,7 @@ TEST_CASE("a follower catches up if it rejects the last write after that write h
     for (const std::uint32_t leader : {0U, 1U}) store.put(led_by(leader), "elects the leader").value();
     REQUIRE(eventually([&] { return has_recovered(store, 2); }));
     cut_off(store, {NodeId{2}});
-    store.put(led_by(0), "missed").value();
+    store.via(NodeId{0}).put(led_by(0), "missed").value(); // the store's own coordinator would still reach the node
     store.cluster().heal_all();
 
     world.hang_even_writes(2);
@@ -406,6 +407,14 @@ TEST_CASE("close() abandons a stuck call, which keeps the node's directory locke
     REQUIRE(eventually([&] { return lock().has_value(); }));
     store = world.open<Careful>(synced<Careful>());
     for (int n = 0; n < 20; ++n) CHECK(store.get(key(n), level::all).value() == value(n));
+}
+
+TEST_CASE("close() stops waiting for a disk that turns out to be hung only during the call") {
+    SlowWorld world;
+    auto store = world.open<Careful>(synced<Careful>());
+    world.hang_even_writes(1);
+    const auto closed = store.close();
+    CHECK((!closed && closed.error() == Errc::io && closed.error().subject.contains("node-1")));
 }
 
 TEST_CASE("each side of a partition has its own view") {

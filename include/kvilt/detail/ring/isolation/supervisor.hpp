@@ -56,7 +56,8 @@ public:
     public:
         // Shortens the disk timeout of all running nodes to impatient_timeout_us.
         explicit Impatience(Supervisor* supervisor) : Impatience(supervisor, {}, impatient_timeout_us) {}
-        // For a node that is being stopped: fences its disk after `timeout_us`, even if that is no outlier.
+        // For a node that is being stopped: fences its disk after `timeout_us`, even if that is no outlier. If the disk
+        // is found to be slow in the meantime, impatient_timeout_us applies instead.
         Impatience(Supervisor* supervisor, std::string directory, std::uint64_t timeout_us) : supervisor_(supervisor) {
             if (supervisor_ == nullptr) return;
             const std::lock_guard lock(supervisor_->mutex_);
@@ -162,12 +163,14 @@ private:
         if (stalled_us > probe_interval_us) disk.probe(probe_interval_us); // tells a large sync from a hung disk
         const bool is_outlier = typical_beside(disk) < stalled_us / 4;
         if (is_outlier && stalled_us >= to_us(options_.disk_timeout)) return true;
-        const bool is_running = std::any_of(nodes_.begin(), nodes_.end(),
-                                            [&](const Watched& each) { return each.run.disk.get() == &disk; });
+        const auto node = std::find_if(nodes_.begin(), nodes_.end(),
+                                       [&](const Watched& each) { return each.run.disk.get() == &disk; });
+        const bool is_running = node != nodes_.end();
+        const bool is_known_hung = is_running && node->health.is_slow() && stalled_us >= impatient_timeout_us;
         return std::any_of(waiters_.begin(), waiters_.end(), [&](const Waiter& waiter) {
-            if (stalled_us < waiter.timeout_us) return false;
-            if (!waiter.directory.empty()) return waiter.directory == disk.directory();
-            return is_running && is_outlier && waiter.ticks > impatient_after_ticks;
+            if (waiter.directory == disk.directory()) return is_known_hung || stalled_us >= waiter.timeout_us;
+            return waiter.directory.empty() && is_running && is_outlier && stalled_us >= waiter.timeout_us &&
+                   waiter.ticks > impatient_after_ticks;
         });
     }
 
