@@ -80,8 +80,9 @@ private:
 /// Opens a ChangeFeed that delivers the commits made to `store` after `position` (change data capture).
 ///
 /// Each put, erase, batch and transaction is one Commit. Commits arrive in the order they were made. In a sharded
-/// store, that order is guaranteed within each shard, and a batch that spans shards still arrives as one commit. The
-/// feed delivers only commits that are durable against power loss, and syncs the log when necessary.
+/// store, that order is guaranteed within each shard, and a batch that spans shards still arrives as one commit.
+/// Creating, renaming or dropping a collection arrives before all later writes, whichever shard they go to. The feed
+/// delivers only commits that are durable against power loss, and syncs the log when necessary.
 ///
 /// @param store A store whose log policy is log::WithHistory.
 /// @param position A saved Commit::position() or ChangeFeed::position(), or empty to start from the current state.

@@ -62,16 +62,12 @@ public:
         KVILT_TRY(backend_.check());
         KVILT_TRY(creator_.check_is_current());
         if (!has_more()) KVILT_TRY(make_durable());
-        for (std::size_t count = 0; count < shards_; ++count) {
-            next_shard_ = (next_shard_ + 1) % shards_; // round-robin, so that no shard is starved
-            if ((*readers_)[next_shard_].seen() >= durable_[next_shard_]) continue;
-            KVILT_TRY_ASSIGN(records, take_from(next_shard_));
-            Commit commit(std::move(records));
-            note_position();
-            commit.set_position(position_);
-            return std::optional(std::move(commit));
-        }
-        return std::optional<Commit>();
+        if (!has_more()) return std::optional<Commit>();
+        KVILT_TRY_ASSIGN(records, take_from(choose_shard()));
+        Commit commit(std::move(records));
+        note_position();
+        commit.set_position(position_);
+        return std::optional(std::move(commit));
     }
 
     /// Returns the next commit, waiting up to `wait_at_most` for one to arrive. Requires threads::Many.
@@ -105,7 +101,7 @@ public:
     [[nodiscard]] bool has_more() const noexcept {
         if (!readers_.is_open()) return false;
         for (std::size_t shard = 0; shard < shards_; ++shard)
-            if ((*readers_)[shard].seen() < durable_[shard]) return true;
+            if (has_backlog(shard)) return true;
         return false;
     }
 
@@ -120,6 +116,18 @@ private:
     explicit ChangeFeed(detail::BackendRef<Backend> backend)
         : backend_(std::move(backend)), shards_(backend_->engine_count()),
           readers_(backend_.lifetime(), [] { return Readers(); }) {}
+
+    bool has_backlog(std::size_t shard) const noexcept { return (*readers_)[shard].seen() < durable_[shard]; }
+
+    // Requires has_more(). The catalogue's shard goes first, so that the drop of a collection is delivered before the
+    // rows of its successor. The backlog is a consistent cut and does not grow until it is empty, so no shard starves.
+    std::size_t choose_shard() {
+        if (const std::size_t catalogue = backend_->shard_index(map_catalogue_key); has_backlog(catalogue))
+            return catalogue;
+        do next_shard_ = (next_shard_ + 1) % shards_;
+        while (!has_backlog(next_shard_));
+        return next_shard_;
+    }
 
     void note_position() {
         Positions positions;
