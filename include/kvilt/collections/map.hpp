@@ -413,10 +413,18 @@ public:
     /// Decodes the changes that one commit from a change feed made to this map. See `<kvilt/changes.hpp>`.
     ///
     /// Calls `visit(const Key&, std::optional<Value>)` for each change; an empty optional means that the entry was
-    /// erased. If the commit erased a range of entries, `visit` is called with an ErasedRows instead.
+    /// erased. If `visit` accepts a third argument, it also receives the entry's expiry time, like Change::expires_at.
+    /// A write that changes only the TTL is a change too. Other events are passed to `visit` as a single argument: an
+    /// ErasedRows, a DroppedCollection or a RenamedCollection.
+    ///
+    /// `visit` can return `void`, or a `Result<void>` whose error ends the call and is returned.
     ///
     /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
-    /// @retval Errc::gap A row has an old schema that this program can no longer convert. Copy the store again.
+    /// @retval Errc::gap The commit dropped or renamed the map and `visit` does not accept that event, the rename
+    ///     happened before this handle was opened, or a row has an old schema that this program can no longer convert.
+    ///     Reopen the map and copy the store again.
+    /// @retval Errc::not_found Another collection has replaced the dropped map, or the commit is part of an initial
+    ///     copy in which the map no longer has the name under which it was opened. Reopen the map.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.

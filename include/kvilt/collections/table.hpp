@@ -463,11 +463,13 @@ public:
     /// Decodes the changes that one commit from a change feed made to this table. See `<kvilt/changes.hpp>`.
     ///
     /// Calls `visit(key, std::optional<Row>)` for each change, where `key` is a `std::tuple` of the primary key fields
-    /// and an empty optional means that the row was erased. If the commit erased a range of rows, `visit` is called
-    /// with an ErasedRows instead.
+    /// and an empty optional means that the row was erased. Expiry times, erased ranges, drops and renames are
+    /// reported as in Map::visit_changes(), and `visit` can likewise return a `Result<void>`.
     ///
     /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
-    /// @retval Errc::gap A row has an old schema that this program can no longer convert. Copy the store again.
+    /// @retval Errc::gap The table was dropped or renamed (see Map::visit_changes()), or a row has an old schema that
+    ///     this program can no longer convert. Reopen the table and copy the store again.
+    /// @retval Errc::not_found The table's name now refers to another collection, or to none. Reopen the table.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.

@@ -68,14 +68,11 @@ public:
     const Batch& records() const noexcept { return records_; }
     /// Returns true if any of the records has a TTL.
     bool has_deadlines() const noexcept { return has_deadlines_; }
+    /// Returns true if this is a chunk of the initial copy that copy_and_subscribe() delivers.
+    bool is_initial_copy() const noexcept { return is_initial_copy_; }
 
-private:
-    static std::chrono::system_clock::time_point time_of(Deadline deadline) noexcept {
-        using Time = std::chrono::system_clock::time_point;
-        constexpr auto last = std::chrono::floor<std::chrono::microseconds>(Time::duration::max());
-        if (deadline > static_cast<Deadline>(last.count())) return Time::max();
-        return Time(std::chrono::microseconds(static_cast<std::int64_t>(deadline)));
-    }
+    /// @cond
+    void mark_initial_copy() noexcept { is_initial_copy_ = true; }
 
     static Change change_of(const LogRecord& record) {
         Change change{.key = record.key()};
@@ -85,19 +82,30 @@ private:
             change.expires_at = time_of(deadline);
         return change;
     }
+    /// @endcond
+
+private:
+    static std::chrono::system_clock::time_point time_of(Deadline deadline) noexcept {
+        using Time = std::chrono::system_clock::time_point;
+        constexpr auto last = std::chrono::floor<std::chrono::microseconds>(Time::duration::max());
+        if (deadline > static_cast<Deadline>(last.count())) return Time::max();
+        return Time(std::chrono::microseconds(static_cast<std::int64_t>(deadline)));
+    }
 
     Batch records_{};
     std::vector<Change> changes_{}; // point into records_
     std::string position_{};
     bool has_deadlines_ = false;
+    bool is_initial_copy_ = false;
 };
 
 /// @cond
-// Moves `records` into a Commit and passes it to use(const Commit&), which returns void or Result<void>.
+// Passes `records` to use(const Commit&) as a chunk of an initial copy. `use` returns void or Result<void>.
 template <class Use>
 Result<void> pass_on(Batch& records, std::string position, Use& use) {
     Commit commit(std::exchange(records, Batch()));
     commit.set_position(std::move(position));
+    commit.mark_initial_copy();
     if constexpr (std::is_void_v<std::invoke_result_t<Use&, const Commit&>>) {
         use(std::as_const(commit));
         return {};

@@ -70,6 +70,27 @@ TEST_CASE("a change feed subscriber on etcd") {
         CHECK(copy.ttl("short").value().value() > 59min);
     }
 
+    SUBCASE("sees the TTLs of a map, and that another process has renamed and dropped it") {
+        auto counts = Map<std::string, int>::open(config, "counts").value();
+        counts.put("a", 1).value();
+        counts.update("a", [](int&) {}, {.expires_in = 1h}).value();
+        Config process = open("shop/");
+        rename_map(process, "counts", "old").value();
+        drop_map(process, "old").value();
+        std::string seen;
+        struct {
+            std::string& text;
+            void operator()(const std::string&, std::optional<int> value,
+                            std::optional<std::chrono::system_clock::time_point> expires_at) const {
+                text += expires_at ? "expiring " : value ? "permanent " : "erased ";
+            }
+            void operator()(const RenamedCollection& renamed) const { text += "renamed:" + renamed.to + " "; }
+            void operator()(const DroppedCollection& dropped) const { text += "dropped:" + dropped.name + " "; }
+        } visitor{seen};
+        while (const auto commit = feed.next().value()) counts.visit_changes(*commit, visitor).value();
+        CHECK(seen == "permanent expiring renamed:old dropped:old erased ");
+    }
+
     SUBCASE("gets a gap error for a position from another cluster or from the future") {
         using remote::etcd::ChangeFeed;
         auto foreign = ChangeFeed::decode(feed.position()).value();

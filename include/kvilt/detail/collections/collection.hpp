@@ -142,6 +142,7 @@ public:
     const Declaration& program() const noexcept { return *program_; }
     const std::string& rows() const noexcept { return rows_; } // the prefix of all row keys
     KVILT_DECL Range all_rows() const;
+    std::uint64_t opened_generation() const noexcept { return opened_generation_; }  // of the entry, after open()
     const std::vector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
     const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // one per index
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
@@ -214,6 +215,7 @@ private:
     // The tag of rows that can be decoded without an upgrade. If the program has migrations, it matches no tag.
     std::uint64_t plain_tag_ = ~std::uint64_t{0};
     CollectionUse use_;
+    std::uint64_t opened_generation_ = 0;
     mutable std::atomic<const Definition*> current_{nullptr};
     mutable std::mutex mutex_{};
     mutable std::vector<std::shared_ptr<const Definition>> definitions_{}; // other threads may still use old ones

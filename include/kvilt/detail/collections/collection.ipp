@@ -107,6 +107,7 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
     for (const CatalogueIndex& index : program_->indexes) indexes_.push_back(*stored.entry.find_index(index));
     for (const CatalogueIndex& index : indexes_) index_prefixes_.push_back(row_prefix(index.number, table_marker));
     unrecorded_ = declare(stored.entry, *program_) != stored.entry;
+    opened_generation_ = stored.entry.generation;
     install(stored, std::move(history));
 }
 

@@ -2,6 +2,7 @@
 // docs/guides/change_feed.md
 #pragma once
 
+#include <kvilt/collections/collection_events.hpp>
 #include <kvilt/collections/erased_rows.hpp>
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
@@ -23,37 +24,93 @@ struct RowsOfCollection {
     const Collection* collection = nullptr;
 };
 
-// Calls visit(const Key&, std::optional<Value>) for each changed row; the value is empty if the row was erased. For a
-// range erase, calls visit(ErasedRows<Key>), or fails if the visitor has no such overload.
+// The meaning of a catalogue write for the subscribers of one collection.
+struct CatalogueEvent {
+    enum class Type : std::uint8_t { none, dropped, renamed };
+
+    Type type = Type::none;
+    std::string name{};
+    std::string new_name{};
+};
+
+// Interprets `written`, a new catalogue entry in `commit`. Fails with Errc::gap if the subscriber has to copy the
+// collection again, and with Errc::not_found if it has to reopen the collection.
+KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes written, const Batch& commit,
+                                           bool is_initial_copy);
+
+// The error for a visitor that has no overload for `event`.
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> unhandled_event(const CatalogueEvent& event);
+
+template <class Visitor, class... Arguments>
+Result<void> call_visitor(Visitor& visit, Arguments&&... arguments) {
+    if constexpr (std::is_same_v<std::invoke_result_t<Visitor&, Arguments...>, Result<void>>) {
+        return visit(std::forward<Arguments>(arguments)...);
+    } else {
+        visit(std::forward<Arguments>(arguments)...);
+        return {};
+    }
+}
+
+template <class Commit, class Visitor>
+Result<void> visit_entry(const Commit& commit, const Collection& collection, Bytes written, Visitor& visit) {
+    KVILT_TRY_ASSIGN(event, event_of(collection, written, commit.records(), commit.is_initial_copy()));
+    if (event.type == CatalogueEvent::Type::none) return {};
+    if constexpr (std::is_invocable_v<Visitor&, DroppedCollection>)
+        if (event.type == CatalogueEvent::Type::dropped) return call_visitor(visit, DroppedCollection{event.name});
+    if constexpr (std::is_invocable_v<Visitor&, RenamedCollection>)
+        if (event.type == CatalogueEvent::Type::renamed)
+            return call_visitor(visit, RenamedCollection{event.name, event.new_name});
+    return unhandled_event(event);
+}
+
+template <class Key, class Value, class Commit, class Visitor>
+Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Visitor& visit) {
+    using Expiry = decltype(Commit::change_of(record).expires_at);
+    constexpr bool takes_expiry = std::is_invocable_v<Visitor&, const Key&, std::optional<Value>, Expiry>;
+    static_assert(
+        takes_expiry || std::is_invocable_v<Visitor&, const Key&, std::optional<Value>>,
+        "kvilt: the visitor of visit_changes() must accept a key and a std::optional of the value, and may "
+        "accept the expiry time as a third argument, a std::optional<std::chrono::system_clock::time_point>.");
+    if (record.kind() == Kind::range_tombstone) {
+        if constexpr (std::is_invocable_v<Visitor&, ErasedRows<Key>>)
+            return call_visitor(visit, ErasedRows<Key>(record, rows.prefix, rows.placed_bytes));
+        else
+            return failure(Errc::invalid_argument, "visit changes",
+                           "a range of rows was erased: pass a visitor that also accepts ErasedRows");
+    }
+    const Bytes bytes = record.key().substr(rows.prefix.size());
+    KVILT_TRY_ASSIGN(key, decode_key<Key>(bytes.substr(0, bytes.size() - rows.placed_bytes)));
+    std::optional<Value> value;
+    if (record.kind() == Kind::put) {
+        KVILT_TRY(rows.collection->recognize(record.value()));
+        if (!rows.collection->knows(record.value())) // possible because kvilt 0.6.0 discarded old schemas
+            return failure(Errc::gap, "visit changes",
+                           "the catalogue no longer lists this row's type: copy the store again");
+        KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*rows.collection, record.value()));
+        value.emplace(std::move(decoded));
+    }
+    if constexpr (takes_expiry)
+        return call_visitor(visit, std::as_const(key), std::move(value), Commit::change_of(record).expires_at);
+    else
+        return call_visitor(visit, std::as_const(key), std::move(value));
+}
+
+// Implements Map::visit_changes() and Table::visit_changes().
 template <class Key, class Value, class Commit, class Visitor>
 Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visitor& visit) {
-    const auto pass_on = [&](Bytes bytes, const LogRecord& record) -> Result<void> {
-        if (record.kind() == Kind::range_tombstone) {
-            if constexpr (std::is_invocable_v<Visitor&, ErasedRows<Key>>)
-                return visit(ErasedRows<Key>(record, rows.prefix, rows.placed_bytes)), Result<void>();
-            else
-                return failure(Errc::invalid_argument, "visit changes",
-                               "a range of rows was erased: pass a visitor that also accepts ErasedRows");
-        }
-        KVILT_TRY_ASSIGN(key, decode_key<Key>(bytes.substr(0, bytes.size() - rows.placed_bytes)));
-        std::optional<Value> value;
-        if (record.kind() == Kind::put) {
-            KVILT_TRY(rows.collection->recognize(record.value()));
-            if (!rows.collection->knows(record.value())) // possible because kvilt 0.6.0 discarded old schemas
-                return failure(Errc::gap, "visit changes",
-                               "the catalogue no longer lists this row's type: copy the store again");
-            KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*rows.collection, record.value()));
-            value.emplace(std::move(decoded));
-        }
-        visit(std::as_const(key), std::move(value));
-        return {};
-    };
     Result<void> result;
     commit.records().for_each([&](const LogRecord& record) {
-        if (result && record.key().starts_with(rows.prefix))
-            result = pass_on(record.key().substr(rows.prefix.size()), record);
+        if (!result) return;
+        if (record.key().starts_with(rows.prefix))
+            result = visit_row<Key, Value, Commit>(record, rows, visit);
+        else if (record.kind() == Kind::put && record.key().starts_with(entry_key_prefix))
+            result = visit_entry(commit, *rows.collection, record.value(), visit);
     });
     return result;
 }
 
 } // namespace kvilt::collections
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/collections/row_changes.ipp>
+#endif
