@@ -43,7 +43,9 @@ if(Python3_Interpreter_FOUND)
         $<TARGET_FILE:example_first_program> ${CMAKE_SOURCE_DIR}/docs/reference/tool.md)
     add_test(NAME tool_import COMMAND Python3::Interpreter -B ${scripts}/import.py $<TARGET_FILE:kvilt_tool>
         $<TARGET_FILE:example_first_program> $<TARGET_FILE:example_jobs> ${CMAKE_SOURCE_DIR}/tests/golden)
-    set_tests_properties(tool_stores tool_page tool_import PROPERTIES LABELS example TIMEOUT 120)
+    add_test(NAME tool_export COMMAND Python3::Interpreter -B ${scripts}/export.py $<TARGET_FILE:kvilt_tool>
+        ${CMAKE_SOURCE_DIR}/tests/golden)
+    set_tests_properties(tool_stores tool_page tool_import tool_export PROPERTIES LABELS example TIMEOUT 120)
 else()
     message(STATUS "Skipping the tests of the kvilt tool: python3 is not installed")
 endif()

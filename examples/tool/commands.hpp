@@ -20,6 +20,10 @@ kvilt::Result<void> verify(const std::string& store);
 kvilt::Result<void> stats(const std::string& store);
 // Reads one row per line from standard input, in the format that scan() prints.
 kvilt::Result<void> import_rows(const std::string& store, const std::string& collection);
+// Writes the whole store to standard output.
+kvilt::Result<void> export_store(const std::string& store);
+// Creates a store from the export on standard input. `store` must be empty or not exist.
+kvilt::Result<void> import_store(const std::string& store);
 // Copies a store into an empty store. Each is either a directory or a URL such as "etcd://HOST:PORT/PREFIX".
 kvilt::Result<void> copy(const std::string& from, const std::string& to);
 // Reclaims the space used by erased and overwritten data.

@@ -61,7 +61,7 @@ private:
             bool prev() { return rows->prev(); }
             Bytes key() const { return rows->key(); }
             Bytes value() const { return rows->value(); }
-            kvilt::Cell cell() const { return {.stamp = rows->stamp(), .value = rows->value()}; }
+            kvilt::Cell cell() const { return rows->cell(); }
             Result<void> status() const { return rows->status(); }
 
             std::unique_ptr<Cursor> rows;

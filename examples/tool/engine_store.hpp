@@ -45,6 +45,12 @@ public:
         return std::make_unique<Merged>(std::move(scans));
     }
 
+    std::unique_ptr<Cursor> scan_shard(std::size_t shard) const override {
+        std::vector<kvilt::engine::Scan<P>> scans;
+        scans.push_back(engines_[shard]->cursor(kvilt::all(), {}, kvilt::KeySpace::all));
+        return std::make_unique<Merged>(std::move(scans));
+    }
+
     kvilt::Result<std::uint64_t> verify() const override {
         std::uint64_t bytes = 0;
         for (const Engine* const engine : engines_) {

@@ -37,8 +37,7 @@ public:
                                               std::to_string(KVILT_VERSION_MINOR) + "." +
                                               std::to_string(KVILT_VERSION_PATCH));
         add_readers();
-        in_collection(add("import", "Import rows from standard input, in the format that scan prints",
-                          [this] { return tool::import_rows(store_, collection_); }));
+        add_export_and_import();
         add("copy", "Copy a store; either side can be a directory, etcd://HOST:PORT/PREFIX or redis://...",
             [this] { return tool::copy(store_, to_); })
             ->add_option("TO", to_, "The destination store, which must be new or empty")
@@ -76,6 +75,16 @@ private:
         }))->add_option("--limit", rows_max_, "The maximum number of rows to print");
         add("verify", "Check all files, rows and indexes for corruption", [this] { return tool::verify(store_); });
         add("stats", "Show the row count and size of each map and table", [this] { return tool::stats(store_); });
+    }
+
+    void add_export_and_import() {
+        add("export", "Write the whole store to standard output", [this] { return tool::export_store(store_); });
+        const auto run_import = [this] {
+            const bool names_collection = app.get_subcommand("import")->count("COLLECTION") != 0;
+            return names_collection ? tool::import_rows(store_, collection_) : tool::import_store(store_);
+        };
+        add("import", "Read standard input: an export to create a store, or the output of scan to add rows", run_import)
+            ->add_option("COLLECTION", collection_, "The map or table to add rows to, or - for the store's raw keys");
     }
 
     void add_backups() {

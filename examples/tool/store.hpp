@@ -45,6 +45,8 @@ public:
     virtual kvilt::Bytes value() const = 0;
     virtual kvilt::Bytes stamp() const = 0;         // holds the deadline; see docs/formats/expiry.md
     virtual kvilt::Result<void> status() const = 0; // check this after a step returns false
+
+    kvilt::Cell cell() const { return {.stamp = stamp(), .value = value()}; }
 };
 
 struct DiskUse {
@@ -70,6 +72,8 @@ public:
 
     // Includes the rows of maps and tables (see docs/formats/maps.md), and skips expired entries.
     virtual std::unique_ptr<Cursor> scan(kvilt::Range range) const = 0;
+    // Like scan(kvilt::all()), but for one shard. A store that is not sharded has only shard 0.
+    virtual std::unique_ptr<Cursor> scan_shard(std::size_t shard) const = 0;
     // Reads and verifies every file. Returns the number of bytes checked.
     virtual kvilt::Result<std::uint64_t> verify() const = 0;
     virtual DiskUse disk_use() const = 0;

@@ -144,7 +144,7 @@ KVILT_DECL Result<std::uint32_t> Manifest::read_current() {
     if (Bytes(text, count) == unfinished)
         return failure(Errc::corruption, "open store",
                        current + " marks an unfinished copy; remove " + directory_ +
-                           " and repeat the checkpoint or restore");
+                           " and repeat the checkpoint, restore or import");
     if (Bytes(text, count) == backup)
         return failure(Errc::incompatible, "open store",
                        directory_ + " is a backup: restore it to a new directory, and open that");

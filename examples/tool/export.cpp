@@ -1,0 +1,34 @@
+// The export command, and the form of the import command that creates a whole store from an export.
+#include "commands.hpp"
+#include "export_file.hpp"
+#include "progress.hpp"
+#include "store.hpp"
+#include <iostream>
+
+namespace tool {
+
+kvilt::Result<void> export_store(const std::string& directory) {
+    KVILT_TRY_ASSIGN(store, Store::open(directory));
+    ExportWriter writer(std::cout);
+    KVILT_TRY(writer.begin(store->formats()));
+    Progress progress;
+    const bool to_terminal = ::isatty(STDOUT_FILENO) == 1;
+    const auto show = [&](std::uint64_t entries) {
+        if (!to_terminal) progress.count(entries);
+    };
+    for (std::size_t shard = 0; shard < std::max<std::size_t>(store->shards(), 1); ++shard)
+        KVILT_TRY(writer.add_shard(*store->scan_shard(shard), show));
+    return writer.finish();
+}
+
+kvilt::Result<void> import_store(const std::string& directory) {
+    std::ios::sync_with_stdio(false); // otherwise std::cin reads byte by byte, and takes an error for the end
+    Progress progress;
+    ExportReader reader(std::cin, kvilt::Environment::system(), directory);
+    KVILT_TRY_ASSIGN(entries, reader.run([&](std::uint64_t done) { progress.count(done); }));
+    progress.end();
+    std::cout << "imported a store with " << entries << (entries == 1 ? " stored key\n" : " stored keys\n");
+    return {};
+}
+
+} // namespace tool
