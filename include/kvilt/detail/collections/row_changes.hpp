@@ -67,8 +67,9 @@ template <class Key, class Value, class Commit, class Visitor>
 Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Visitor& visit) {
     using Expiry = decltype(Commit::change_of(record).expires_at);
     constexpr bool takes_expiry = std::is_invocable_v<Visitor&, const Key&, std::optional<Value>, Expiry>;
+    constexpr bool takes_row = takes_expiry || std::is_invocable_v<Visitor&, const Key&, std::optional<Value>>;
     static_assert(
-        takes_expiry || std::is_invocable_v<Visitor&, const Key&, std::optional<Value>>,
+        takes_row,
         "kvilt: the visitor of visit_changes() must accept a key and a std::optional of the value, and may "
         "accept the expiry time as a third argument, a std::optional<std::chrono::system_clock::time_point>.");
     if (record.kind() == Kind::range_tombstone) {
@@ -91,8 +92,10 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
     }
     if constexpr (takes_expiry)
         return call_visitor(visit, std::as_const(key), std::move(value), Commit::change_of(record).expires_at);
-    else
+    else if constexpr (takes_row)
         return call_visitor(visit, std::as_const(key), std::move(value));
+    else
+        return {}; // keeps the assertion above the only error
 }
 
 // Implements Map::visit_changes() and Table::visit_changes().
