@@ -6,6 +6,7 @@
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/front/cursor.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include <concepts>
@@ -266,6 +267,27 @@ public:
         if constexpr (!std::is_void_v<decltype(scan<Key, Value>(Range(), level))>) { // avoids a second diagnostic
             auto cursor = scan<Key, Value>(std::move(range), level).release();
             return detail::visit_entries<Key, Value>(cursor, detail::Direction::forward, visit);
+        }
+    }
+
+    /// Returns a Cursor over the entries in `range`, which can seek and step in both directions.
+    ///
+    /// The cursor sees the same entries as a scan() started now. It reads nothing until its first move.
+    ///
+    /// @tparam Key The type to decode keys as, if they were encoded with kvilt::key(). The default, Bytes, does not
+    ///     copy.
+    /// @tparam Value The type to decode values as. The default, Bytes, does not copy.
+    /// @throws Exception With Errc::closed if the store is closed.
+    template <class Key = Bytes, class Value = Bytes, class Self = Derived,
+              detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
+    [[nodiscard]] auto cursor(Range range = all(), Level level = {}) const {
+        constexpr bool ordered =
+            Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
+        static_assert(ordered, "kvilt: cursor() needs ordered keys. Use memtable::Art (with partition::ScatterGather "
+                               "if the shards are hashed) or remote::Etcd.");
+        if constexpr (ordered) {
+            auto source = scan(std::move(range), level).release();
+            return Cursor<decltype(source), Key, Value>(std::move(source));
         }
     }
 
