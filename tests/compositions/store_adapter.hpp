@@ -60,6 +60,7 @@ public:
     // These calls do nothing if the composition does not have them.
     virtual Result<void> flush() = 0;
     virtual Result<void> compact() = 0;
+    virtual Result<void> compact(const kvilt::Range& range) = 0;
     virtual Result<void> sync() = 0;
     virtual Result<std::uint64_t> verify() const = 0;
     virtual kvilt::Stats stats() const = 0;
@@ -142,6 +143,7 @@ public:
         return {};
     }
     Result<void> compact() override { return store_->compact(); }
+    Result<void> compact(const kvilt::Range& range) override { return store_->compact(range); }
     Result<void> sync() override {
         if constexpr (has_log) return store_->sync();
         return {};

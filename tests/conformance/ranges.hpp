@@ -83,7 +83,52 @@ void test_scans(Suite& suite) {
 }
 
 template <class Suite>
+void test_cursors(Suite& suite) {
+    suite.test_read(covers<scan>, "a cursor seeks and steps in both directions", [](auto& store, auto& f) {
+        const std::string greatest(20, '\xff');
+        for (const std::string& key : Texts{"a", "c", "e", "g", greatest}) store.put(key, key).value();
+        auto cursor = f.reader().cursor();
+        const auto at = [&](const kvilt::Answer<bool>& moved) {
+            CHECK(moved.value() == cursor.valid());
+            if (cursor.valid()) CHECK(cursor.value() == cursor.key());
+            return cursor.valid() ? std::string(cursor.key()) : "nothing";
+        };
+        CHECK(at(cursor.seek("b")) == "c");
+        CHECK(at(cursor.next()) == "e");
+        CHECK(at(cursor.prev()) == "c");
+        CHECK(at(cursor.last()) == greatest);
+        CHECK(at(cursor.seek_for_prev("e")) == "e");
+        CHECK(at(cursor.seek_for_prev("d")) == "c");
+        CHECK(at(cursor.seek(cursor.key())) == "c");
+        CHECK(at(cursor.first()) == "a");
+        // A step back after running off the start: https://github.com/etcd-io/bbolt/issues/733
+        CHECK(at(cursor.prev()) == "nothing");
+        CHECK(at(cursor.next()) == "a");
+        // last() after running past the upper bound: https://github.com/surrealdb/surrealkv/issues/395
+        cursor = f.reader().cursor(kvilt::range("b", "d"));
+        CHECK(at(cursor.first()) == "c");
+        CHECK(at(cursor.next()) == "nothing");
+        CHECK(at(cursor.last()) == "c");
+        cursor = f.reader().cursor(kvilt::prefix("b"));
+        CHECK(at(cursor.last()) == "nothing");
+        CHECK(at(cursor.first()) == "nothing");
+    });
+    suite.test(covers<scan, Needs::a_store, Capability::embedded>, "a range is measured and compacted",
+               [](auto& store) {
+                   fill(store, 100, [](int) { return std::string(100, 'v'); });
+                   const kvilt::Range some = kvilt::range(numbered(20), numbered(40));
+                   CHECK(store.approximate_size(some).value() >= 20 * 100);
+                   CHECK(store.approximate_size(some).value() < store.approximate_size().value() / 2);
+                   CHECK(store.approximate_size(kvilt::prefix("other")).value() == 0);
+                   store.erase(numbered(30)).value();
+                   store.compact(some).value();
+                   CHECK(keys_of(store.scan(kvilt::all())).size() == 99);
+               });
+}
+
+template <class Suite>
 void test_ranges(Suite& suite) {
+    test_cursors(suite);
     suite.test(covers<erase_range, scan>, "a range is erased at once", [](auto& store) {
         fill(store, 200, [](int) { return "value"; });
         store.erase_range(kvilt::range(numbered(50), numbered(150))).value();

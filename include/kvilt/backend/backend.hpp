@@ -165,8 +165,12 @@ concept KeepsMaintenancePromises = requires(B& b, const B& reader) {
     };
     requires !Provides<B, Capability::embedded> || requires {
         { b.compact() } -> ResultOf<void>;
+        { b.compact_range(Range()) } -> ResultOf<void>;
         { reader.check_may_close() } -> ResultOf<void>;
         reader.stats();
+    };
+    requires !Provides<B, Capability::embedded, Capability::ordered_keys> || requires {
+        { reader.approximate_size(Range()) } -> ResultOf<std::uint64_t>;
     };
     requires !Provides<B, Capability::files> || requires {
         { reader.verify() } -> ResultOf<std::uint64_t>;

@@ -401,6 +401,19 @@ public:
             collections::MapSource<S>{backend_, at_, collection_}, this->row_prefix(), named...);
     }
 
+    /// Estimates how many bytes the map takes, without scanning. See Maintenance::approximate_size().
+    ///
+    /// The result describes the store's current files and memtables, even if this handle reads from a snapshot.
+    ///
+    /// @retval Errc::invalid_argument The store is a Database that wraps a remote store.
+    /// @retval Errc::io An SSTable could not be read.
+    /// @retval Errc::corruption An SSTable is damaged.
+    /// @retval Errc::closed The store is closed.
+    [[nodiscard]] Answer<std::uint64_t> approximate_size() const {
+        KVILT_TRY(this->check());
+        return detail::approximate_size(*backend_, all_rows());
+    }
+
     /// Returns a handle to this map that reads at the given consistency level: `links.at(level::one).get(key)`.
     ///
     /// Available only on a ring. Writes through the returned handle fail with Errc::invalid_argument, because a write

@@ -454,6 +454,25 @@ public:
         return Index::ask(*this, named...);
     }
 
+    /// Estimates how many bytes the rows and their declared indexes take, without scanning. See
+    /// Maintenance::approximate_size().
+    ///
+    /// The result describes the store's current files and memtables, even if this handle reads from a snapshot.
+    ///
+    /// @retval Errc::invalid_argument The store is a Database that wraps a remote store.
+    /// @retval Errc::io An SSTable could not be read.
+    /// @retval Errc::corruption An SSTable is damaged.
+    /// @retval Errc::closed The store is closed.
+    [[nodiscard]] Answer<std::uint64_t> approximate_size() const {
+        KVILT_TRY(this->check());
+        KVILT_TRY_ASSIGN(bytes, detail::approximate_size(*backend_, prefix(collection_->rows())));
+        for (const std::string& index : collection_->index_prefixes()) {
+            KVILT_TRY_ASSIGN(in_index, detail::approximate_size(*backend_, prefix(index)));
+            bytes += in_index;
+        }
+        return bytes;
+    }
+
     /// Returns a handle to this table that reads at the given consistency level on a ring. See Map::at().
     template <ConsistencyLevel L>
     [[nodiscard]] Table at(LevelTag<L>) const {

@@ -36,8 +36,8 @@ concept ErasableStore = std::derived_from<std::remove_cvref_t<S>, Maintenance<st
 ///
 /// The operations are inherited from Reads, Writes and Maintenance, and each adds one virtual call. Maps, tables and
 /// transact() accept the handle wherever they accept a store. Maintenance operations that do not apply to the
-/// underlying store, such as flush() without SSTables, succeed and do nothing. The exception is checkpoint(), which
-/// returns Errc::invalid_argument.
+/// underlying store, such as flush() without SSTables, succeed and do nothing. The exceptions are checkpoint() and
+/// approximate_size(), which return Errc::invalid_argument.
 ///
 /// **Lifetime.** The handle can be moved but not copied. Maps, tables, scans and snapshots remain valid when it is
 /// moved. They may also outlive it, in which case their operations fail with Errc::closed. A forked child process must
@@ -135,8 +135,10 @@ public:
     /// @tparam Unused Do not specify this. It exists so that files that never call open() do not compile the engine.
     /// @retval Errc::not_found No store exists in `directory`, and `options.create` is false or `options.read_only` is
     ///     true.
+    /// @retval Errc::exists The store already exists, and `options.error_if_exists` is true.
     /// @retval Errc::locked Another store still had the directory open after `options.lock_timeout`.
-    /// @retval Errc::incompatible The files were written with different policies or by a newer version of kvilt.
+    /// @retval Errc::incompatible The files were written with different policies or by a newer version of kvilt,
+    ///     LevelDB or RocksDB, or a destroy() of the store was interrupted.
     /// @retval Errc::invalid_option An option is out of range.
     /// @retval Errc::corruption A file is damaged or missing. See salvage().
     /// @retval Errc::full There is not enough disk space or memory.

@@ -50,6 +50,53 @@ public:
         if constexpr (offers(Capability::embedded)) return detail::BackendAccess::backend(self()).compact();
     }
 
+    /// Reclaims the space of the overwritten, erased and expired records in `range`, and waits for it to finish.
+    ///
+    /// With table::Lsm, this flushes the memtables if they affect the range, and finishes any compaction that is
+    /// already running. It then reads the range and rewrites only those SSTables that hold an obsolete record in it.
+    /// An SSTable is rewritten as a whole, so `file_bytes_max` bounds the cost per sorted run for a small range. The
+    /// runs are not merged. Data that a snapshot, scan or cursor can still see is kept.
+    ///
+    /// The call is the same as compact() if the range is all(), or if the store has no SSTables, because a log is not
+    /// ordered by key. If the disk is too full, it reclaims space outside the range as well.
+    ///
+    /// @retval Errc::read_only The store was opened read-only, or an earlier failure has stopped writes. See resume().
+    /// @retval Errc::full There is not enough space for the rewritten data.
+    /// @retval Errc::io A file operation failed.
+    /// @retval Errc::corruption An input file is damaged. The store becomes read-only.
+    /// @retval Errc::closed The store is closed.
+    [[nodiscard]] Result<void> compact(const Range& range) {
+        if constexpr (offers(Capability::embedded)) {
+            KVILT_TRY(detail::BackendAccess::check(self()));
+            if (range.empty()) return {};
+            if (!range.from.empty() || range.to) return detail::BackendAccess::backend(self()).compact_range(range);
+        }
+        return compact();
+    }
+
+    /// Estimates how many bytes the store's own keys in `range` take, with their values, without scanning them.
+    ///
+    /// The estimate covers the SSTables, after compression, and the memtables. Overwritten, erased and expired records
+    /// may count until they are compacted. On a ring, the replicas on all running nodes count. Maps and tables are not
+    /// included; they have their own approximate_size().
+    ///
+    /// The call reads the indexes of at most two SSTables per sorted run, reads data blocks only where the range spans
+    /// no more than two of them, and samples the memtables. docs/guides/disk_space.md lists its cost and accuracy.
+    ///
+    /// @retval Errc::invalid_argument This is a Database that wraps a remote store.
+    /// @retval Errc::io An SSTable could not be read.
+    /// @retval Errc::corruption An SSTable is damaged.
+    /// @retval Errc::closed The store is closed.
+    [[nodiscard]] Answer<std::uint64_t> approximate_size(const Range& range = all()) const {
+        KVILT_TRY(detail::BackendAccess::check(self()));
+        const auto& backend = detail::BackendAccess::backend(self());
+        const Range before_rows = detail::remainder(range, detail::Direction::backward, row_marker);
+        const Range after_rows = detail::remainder(range, detail::Direction::forward, rows_end);
+        KVILT_TRY_ASSIGN(before, detail::approximate_size(backend, before_rows));
+        KVILT_TRY_ASSIGN(after, detail::approximate_size(backend, after_rows));
+        return before + after;
+    }
+
     /// Writes a consistent point-in-time copy of the store to `directory`, which must be empty or not yet exist.
     ///
     /// The checkpoint can be opened as an independent store with the same policies. With table::Lsm, the memtables are

@@ -166,7 +166,12 @@ struct TableStats {
 /// - `std::uint64_t covered_bytes(const Version&, const RangeTombstone&) const` estimates the bytes that a range
 ///   tombstone covers.
 /// - `Result<TableEdit> purge(std::uint64_t number, snapshots, const RangeTombstonesPtr&)` rewrites one file within its
-///   run, without the records that no reader can see. The engine calls it when the disk has no room for a merge.
+///   run, without the records that no reader can see. The engine calls it when the disk has no room for a merge,
+///   and to compact a range.
+/// - `Result<bool> has_garbage(std::uint64_t number, const Range&, snapshots, const RangeTombstonesPtr&) const` returns
+///   false if `purge()` would drop no record of that file within the range.
+/// - `Result<std::uint64_t> approximate_size(const Version&, const Range&) const` estimates the bytes that a non-empty
+///   range takes. Any thread may call it.
 /// - `std::uint64_t largest_file_bytes(const Version&) const` returns the most disk space that `purge()` needs.
 /// - `std::uint64_t merge_after_reads() const` returns the number of lookups between calls to `plan_for_reads()`, or 0
 ///   to disable those calls.

@@ -229,7 +229,9 @@ private:
     // ---- maintenance
 
     void flush(RandomNumbers&) { must(store_.flush()); }
-    void compact(RandomNumbers&) { must(store_.compact()); }
+    void compact(RandomNumbers& draw) {
+        must(draw.one_in(2) ? store_.compact() : store_.compact(make_range(draw, keys_)));
+    }
     void sync(RandomNumbers&) { must(store_.sync()); }
     void verify(RandomNumbers&) { expect((must(store_.verify()) > 0) == store_.on_disk(), "", "counts no bytes"); }
 

@@ -34,3 +34,17 @@ TEST_CASE("a ring can be wrapped in a type-erased handle") {
     CHECK(db.flush());
     CHECK(db.checkpoint("copy").error() == Errc::invalid_argument);
 }
+
+TEST_CASE("a ring measures and compacts a range on all replicas") {
+    MemoryWorld world;
+    auto store = Strict::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();
+    for (const std::size_t bytes : {1'000U, 100U}) {
+        for (int n = 10; n < 30; ++n) store.put(std::to_string(n), std::string(bytes, 'v')).value();
+        store.flush().value();
+    }
+    CHECK(store.approximate_size(prefix("1")).value() > 3 * 10 * 1'000);
+    store.compact(prefix("1")).value();
+    CHECK(store.approximate_size(prefix("1")).value() > 3 * 10 * 100);
+    CHECK(store.approximate_size(prefix("1")).value() < 3 * 10 * 300);
+    CHECK(store.approximate_size(from("3")).value() == 0);
+}

@@ -110,6 +110,17 @@ Result<bool> all_equal(const B& backend, const AllEqual& condition) {
     return true;
 }
 
+// Estimates the bytes that the keys in `range` take, for stores, maps and tables.
+template <class B>
+Result<std::uint64_t> approximate_size([[maybe_unused]] const B& backend, [[maybe_unused]] const Range& range) {
+    constexpr bool estimates = Provides<B, Capability::embedded, Capability::ordered_keys>;
+    static_assert(estimates, "kvilt: approximate_size() needs a local store with ordered keys, such as memtable::Art, "
+                             "and cannot be called through a transaction or a DualStore.");
+    if constexpr (estimates)
+        if (!range.empty()) return backend.approximate_size(range);
+    return 0;
+}
+
 // ---- shards (an unsharded backend counts as one shard)
 
 template <class B>

@@ -97,7 +97,8 @@ public:
     virtual Result<bool> try_commit(const WriteOptions& options) = 0;
 };
 
-// Owns a store. Maintenance calls that do not apply to the store are no-ops, except for checkpoint(), which fails.
+// Owns a store. Maintenance calls that do not apply to the store are no-ops, except for checkpoint() and
+// approximate_size(), which fail.
 class AnyOwner : public AnyBackend {
 public:
     using AnyBackend::AnyBackend;
@@ -108,6 +109,8 @@ public:
     virtual Result<void> sync() = 0;
     virtual Result<void> flush() = 0;
     virtual Result<void> compact() = 0;
+    virtual Result<void> compact_range(const Range& range) = 0;
+    virtual Result<std::uint64_t> approximate_size(const Range& range) const = 0;
     virtual Result<std::uint64_t> verify() const = 0;
     virtual Result<void> resume() = 0;
     virtual Result<void> checkpoint(const std::string& directory) = 0;

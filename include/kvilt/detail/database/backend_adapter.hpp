@@ -243,6 +243,15 @@ public:
         if constexpr (forwards<Capability::embedded>) return backend_.compact();
         return {};
     }
+    Result<void> compact_range(const Range& range) override {
+        if constexpr (forwards<Capability::embedded>) return backend_.compact_range(range);
+        return {};
+    }
+    Result<std::uint64_t> approximate_size(const Range& range) const override {
+        if constexpr (forwards<Capability::embedded> && forwards<Capability::ordered_keys>)
+            return backend_.approximate_size(range);
+        return failure(Errc::invalid_argument, "estimate size", "a remote store has no size estimates: scan the range");
+    }
     Result<std::uint64_t> verify() const override {
         if constexpr (forwards<Capability::files>) return backend_.verify();
         return 0;

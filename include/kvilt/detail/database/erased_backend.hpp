@@ -165,6 +165,8 @@ public:
     Result<void> sync() { return owner().sync(); }
     Result<void> flush() { return owner().flush(); }
     Result<void> compact() { return owner().compact(); }
+    Result<void> compact_range(const Range& range) { return owner().compact_range(range); }
+    Result<std::uint64_t> approximate_size(const Range& range) const { return owner().approximate_size(range); }
     Result<std::uint64_t> verify() const { return owner().verify(); }
     Result<void> resume() { return owner().resume(); }
     Result<void> checkpoint(const std::string& directory) { return owner().checkpoint(directory); }

@@ -11,6 +11,7 @@
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
+#include <kvilt/detail/engine/read/memtable_size.hpp>
 #include <kvilt/detail/engine/read/reader.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
 #include <kvilt/detail/engine/recovery.hpp>
@@ -332,12 +333,42 @@ public:
     // before the call are dropped.
     Result<void> compact() {
         const auto entered = state_->exclusive_use.enter();
-        if constexpr (expires) {
-            const auto held = expiry_.hold_time();
-            return compact_all();
+        [[maybe_unused]] const auto held = hold_time();
+        return compact_all();
+    }
+
+    // Drops the obsolete records in `range`, which must not be empty. A log-only store cleans every segment.
+    Result<void> compact_range([[maybe_unused]] const Range& range) {
+        if constexpr (P::tables) {
+            const auto entered = state_->exclusive_use.enter();
+            [[maybe_unused]] const auto held = hold_time();
+            KVILT_TRY(state_->health.check_writable());
+            detail::UniqueLock lock(state_->maintainer);
+            auto done = memtables_affect(range) ? flush_under_lock() : Result<void>();
+            if (done) done = maintenance_.maintainer().compact_range(range);
+            if constexpr (P::durable)
+                if (!done && done.error() == Errc::full && may_reclaim_space())
+                    done = maintenance_.maintainer().reclaim_space(writer_);
+            if (done) maintenance_.maintainer().release_spare_segments();
+            lock.unlock();
+            maintenance_.wake();
+            return done;
         } else {
-            return compact_all();
+            return compact();
         }
+    }
+
+    // Estimates the bytes that `range`, which must not be empty, takes in the memtables and the SSTables.
+    Result<std::uint64_t> approximate_size(const Range& range) const
+        requires P::ordered
+    {
+        const auto entered = state_->exclusive_use.enter();
+        const Pin pin(state_->epochs);
+        const SuperVersion<P>& view = state_->current_view();
+        Result<std::uint64_t> bytes = 0;
+        if constexpr (P::tables) bytes = state_->tables->approximate_size(*view.tables, range);
+        if (bytes) *bytes += memtable_bytes_in(view, range);
+        return bytes;
     }
 
     Result<void> checkpoint(const std::string& directory)
@@ -675,6 +706,30 @@ private:
         if constexpr (P::erases_ranges && P::on_disk)
             if (batch.erases_ranges()) return begin_range_tombstones(*state_);
         return {};
+    }
+
+    auto hold_time() {
+        if constexpr (expires)
+            return expiry_.hold_time();
+        else
+            return Absent();
+    }
+
+    static std::uint64_t memtable_bytes_in(const SuperVersion<P>& view, const Range& range) {
+        std::uint64_t bytes = 0;
+        for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
+            bytes += MemTableSize<typename P::Index>(memtable->index).of(range);
+        return bytes;
+    }
+
+    // Whether a memtable may hold a record or a range tombstone for `range`.
+    bool memtables_affect([[maybe_unused]] const Range& range) const {
+        if constexpr (P::ordered) {
+            const Pin pin(state_->epochs);
+            const SuperVersion<P>& view = state_->current_view();
+            return view.range_tombstones != nullptr || memtable_bytes_in(view, range) != 0;
+        }
+        return true;
     }
 
     Result<void> compact_all() {

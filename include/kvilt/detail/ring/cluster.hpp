@@ -317,6 +317,22 @@ public:
     Result<void> compact() {
         return each_engine([](auto& engine) { return engine.compact(); });
     }
+    Result<void> compact_range(const Range& range) {
+        if constexpr (P::tables)
+            return each_stored_range(range,
+                                     [](Engine& engine, const Range& keys) { return engine.compact_range(keys); });
+        else
+            return compact();
+    }
+    Result<std::uint64_t> approximate_size(const Range& range) const {
+        std::uint64_t bytes = 0;
+        KVILT_TRY(each_stored_range(range, [&](Engine& engine, const Range& keys) -> Result<void> {
+            KVILT_TRY_ASSIGN(in_shard, engine.approximate_size(keys));
+            bytes += in_shard;
+            return {};
+        }));
+        return bytes;
+    }
     // Also brings back nodes that missed a membership change because they could not write.
     Result<void> resume() {
         KVILT_TRY(each_engine([](auto& engine) -> Result<void> {
@@ -839,6 +855,23 @@ private:
                 if (nodes_.supervisor() != nullptr && isolated_disk_of(member.engine()).is_fenced())
                     return Result<void>();
             return result;
+        });
+    }
+
+    // Calls act(engine, keys) for each running node and each shard, with the stored keys that `range` has in the shard.
+    template <class Act>
+    Result<void> each_stored_range(const Range& range, Act act) const {
+        std::size_t shards = 0;
+        {
+            const typename Gate::Pass pass(nodes_.gate());
+            shards = placement().shards();
+        }
+        return each_engine([&](Engine& engine) -> Result<void> {
+            for (ShardId shard = 0; shard < shards; ++shard) {
+                const StoredKey end = range.to ? StoredKey::data(shard, *range.to) : StoredKey::shard(shard + 1);
+                KVILT_TRY(act(engine, kvilt::range(Bytes(StoredKey::data(shard, range.from)), Bytes(end))));
+            }
+            return {};
         });
     }
 

@@ -246,6 +246,17 @@ public:
     Result<void> compact() {
         return each([](Engine& shard) { return shard.compact(); });
     }
+    Result<void> compact_range(const Range& range) {
+        return each([&](Engine& shard) { return shard.compact_range(range); });
+    }
+    Result<std::uint64_t> approximate_size(const Range& range) const {
+        std::uint64_t bytes = 0;
+        for (const auto& shard : shards_) {
+            KVILT_TRY_ASSIGN(in_shard, shard->approximate_size(range));
+            bytes += in_shard;
+        }
+        return bytes;
+    }
     Result<void> resume()
         requires P::on_disk
     {

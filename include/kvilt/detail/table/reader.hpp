@@ -2,6 +2,7 @@
 // docs/formats/table.md
 #pragma once
 
+#include <kvilt/core/range.hpp>
 #include <kvilt/detail/env/no_wait.hpp>
 #include <kvilt/detail/table/cache/cached_metadata.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
@@ -126,6 +127,29 @@ public:
         const IndexView& index = parts_.index;
         return index.end(to.empty() ? index.blocks() - 1 : index.find(to, true)) -
                index.handle(index.find(from, true)).offset;
+    }
+
+    // Estimates the share of the file that `range` takes, including a proportional share of the filter and the index.
+    // The index is too coarse for a range within two blocks, so the entries of such a range are added up.
+    Result<std::uint64_t> approximate_size(const Range& range) const {
+        const bool reaches_end = range.before_end(file_.key_last);
+        if (reaches_end && range.from <= file_.key_first) return file_.bytes;
+        KVILT_TRY(load());
+        const IndexView& index = parts_.index;
+        const std::size_t first = index.find(range.from, true);
+        const std::size_t last = reaches_end ? index.blocks() - 1 : index.find(*range.to, true);
+        if (last > first + 1) {
+            const std::uint64_t data_bytes = index.end(index.blocks() - 1);
+            const auto bytes = (reaches_end ? data_bytes : index.handle(last).offset) - index.handle(first).offset;
+            const double share = static_cast<double>(bytes) / static_cast<double>(data_bytes);
+            return static_cast<std::uint64_t>(share * static_cast<double>(file_.bytes));
+        }
+        std::uint64_t bytes = 0;
+        Cursor cursor(*this, reads::CacheUse::bypass);
+        for (cursor.seek(range.from); cursor.valid() && range.before_end(cursor.record().key); cursor.next())
+            bytes += LogRecord::bytes_for(cursor.record());
+        KVILT_TRY(cursor.status());
+        return bytes;
     }
 
     // A seek key for the block that lies about `offset` bytes into the file. Empty if the index cannot be read.

@@ -1,6 +1,7 @@
 // The set of SSTables in one engine, with its lookups, flushes and compactions.
 #pragma once
 
+#include <kvilt/core/range.hpp>
 #include <kvilt/detail/table/compaction_job.hpp>
 #include <kvilt/detail/table/directory.hpp>
 #include <kvilt/detail/table/flush_job.hpp>
@@ -249,6 +250,15 @@ public:
                 if (file.reader->file().number == number) return purge_file(run, file, snapshots, erased);
         return TableEdit();
     }
+    // Whether purge() may be able to drop a record of this file that lies in `range`. Reads only that range.
+    [[gnu::noinline, gnu::cold]] Result<bool> has_garbage(std::uint64_t number, const Range& range,
+                                                          const Snapshots& snapshots,
+                                                          const RangeTombstonesPtr& erased) const {
+        for (std::size_t run = 0; run < current_->runs(); ++run)
+            for (const OpenFile<Reader>& file : current_->files_of(run))
+                if (file.reader->file().number == number) return has_garbage_in(run, file, range, snapshots, erased);
+        return false;
+    }
     std::uint64_t largest_file_bytes(const Version& version) const noexcept {
         std::uint64_t bytes = 0;
         for (const TableFile& file : version.files()) bytes = std::max(bytes, file.bytes);
@@ -268,6 +278,19 @@ public:
         std::uint64_t bytes = 0;
         for (const auto& file : version.open_files())
             bytes += table::covered_bytes(tombstone, file.reader->file(), *file.reader);
+        return bytes;
+    }
+
+    [[gnu::noinline]] Result<std::uint64_t> approximate_size(const Version& version, const Range& range) const {
+        std::uint64_t bytes = 0;
+        for (std::size_t run = 0; run < version.runs(); ++run) {
+            const auto files = version.files_of(run);
+            const OpenFile<Reader>* file = find_file(files, range.from, coding::head(range.from));
+            for (; file != files.data() + files.size() && range.before_end(file->first); ++file) {
+                KVILT_TRY_ASSIGN(in_file, file->reader->approximate_size(range));
+                bytes += in_file;
+            }
+        }
         return bytes;
     }
 
@@ -375,6 +398,27 @@ private:
                                    " overlap, but the manifest lists them in the same sorted run");
         }
         return {};
+    }
+
+    Result<bool> has_garbage_in(std::size_t run, const OpenFile<Reader>& file, const Range& range,
+                                const Snapshots& snapshots, const RangeTombstonesPtr& erased) const {
+        const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
+        std::string previous;
+        bool has_previous = false;
+        Cursor cursor({&file, 1}, reads::CacheUse::bypass);
+        for (cursor.seek(range.from); cursor.valid() && range.before_end(cursor.record().key); cursor.next()) {
+            const Record& record = cursor.record();
+            if (record.cell.kind == Kind::tombstone || (has_previous && record.key == previous)) return true;
+            if (erased != nullptr && erased->hides(record.key, record.sequence, sequence_max)) return true;
+            if constexpr (Retention::expires)
+                if (DeadlineStamp::read(record.cell) <= snapshots.expired_until) return true;
+            KVILT_TRY_ASSIGN(shadowed, current_->contains_above(run, record.key, oldest));
+            if (shadowed) return true;
+            previous = record.key;
+            has_previous = true;
+        }
+        KVILT_TRY(cursor.status());
+        return false;
     }
 
     // A key is dropped only if every reader finds it in a newer run, and a tombstone only if no older run has its key.

@@ -156,6 +156,7 @@ public:
             }
             break;
         case Action::Kind::compact:
+            if constexpr (has_tables) KVILT_TRY(store_->compact(range("f", "p")));
             return store_->compact();
         case Action::Kind::checkpoint:
             return checkpoint();

@@ -113,6 +113,32 @@ public:
         return {};
     }
 
+    // Drops the obsolete records in `range` by purging each SSTable that holds one.
+    //
+    // 1. No record moves to another run. A merge would have to include every file that overlaps its inputs, and so
+    //    would spread far beyond the range.
+    // 2. A tombstone is dropped only if no older run has its key. The oldest runs are purged first, so that this holds
+    //    by the time that the tombstone's turn comes.
+    // 3. Each purge is one manifest edit that changes the result of no read, so a crash may happen at any point.
+    // 4. A running compaction is finished first, because a purge could remove its inputs. Abandoning it instead would
+    //    let frequent calls starve the regular compactions.
+    Result<void> compact_range(const Range& range) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        KVILT_TRY(flush_all());
+        while (job_) KVILT_TRY(compact_and_flush(false));
+        KVILT_TRY(drop_erased_files());
+        const RangeTombstonesPtr erased = erased_ranges_.droppable();
+        const std::vector<TableFile> files = state_.tables->files(current());
+        for (std::size_t at = files.size(); at-- > 0;) {
+            const TableFile& file = files[at];
+            if (file.key_last < range.from || !range.before_end(file.key_first)) continue;
+            auto needed = state_.tables->has_garbage(file.number, range, state_.snapshots.list(), erased);
+            if (!needed) return compaction_failed(std::move(needed).error());
+            if (*needed) KVILT_TRY(purge(file.number, erased));
+            KVILT_TRY(flush_all());
+        }
+        return drop_erased_files();
+    }
+
     // Reclaims space on a disk that has no room for a merge, and then makes room for an erase that is waiting, if any.
     // Returns Errc::full if a memtable or file could not be processed or, with `for_erase`, if that erase has no room.
     //

@@ -140,6 +140,7 @@ public:
 
     Result<void> flush() { return after_maintenance(local_->flush()); }
     Result<void> compact() { return after_maintenance(local_->compact()); }
+    Result<void> compact_range(const Range& range) { return after_maintenance(local_->compact_range(range)); }
     Result<void> resume() { return after_maintenance(local_->resume()); }
     Result<void> checkpoint(const std::string& directory) { return after_maintenance(local_->checkpoint(directory)); }
     Result<void> close() {
@@ -156,6 +157,7 @@ public:
 
     // ---- calls that are forwarded without timing
 
+    Result<std::uint64_t> approximate_size(const Range& range) const { return local_->approximate_size(range); }
     ReadPoint take_snapshot() const { return local_->take_snapshot(); }
     void release_snapshot(const ReadPoint& at) const noexcept { local_->release_snapshot(at); }
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const { return local_->ttl(key, at); }
