@@ -29,6 +29,7 @@ Result<Database> Database::open(const std::string& directory, const DatabaseOpti
                                      .memory_bytes_max = options.memory_bytes_max,
                                      .read_only = options.read_only,
                                      .create = options.create,
+                                     .error_if_exists = options.error_if_exists,
                                      .lock_timeout = options.lock_timeout};
     KVILT_TRY_ASSIGN(store, S::open(directory, chosen,
                                     options.environment != nullptr ? *options.environment : Environment::system()));

@@ -99,6 +99,8 @@ struct Composition {
         bool read_only = false;
         /// If true, creates the store if it does not exist. Ignored if `read_only` is set.
         bool create = true;
+        /// If true, opening fails with Errc::exists if the store already exists. The check and the creation are atomic.
+        bool error_if_exists = false;
         /// How long to wait for another store to release the directory lock. By default, opening fails immediately.
         Duration lock_timeout{};
     };

@@ -76,6 +76,7 @@ std::string describe(const typename S::Options& options) {
     line("memory_bytes_max", options.memory_bytes_max);
     line("read_only", options.read_only);
     line("create", options.create);
+    line("error_if_exists", options.error_if_exists);
     line("lock_timeout", options.lock_timeout);
     return text;
 }

@@ -173,6 +173,7 @@ conflict.opaque = ?
 memory_bytes_max = 3 GiB
 read_only = false
 create = true
+error_if_exists = false
 lock_timeout = 1500ms
 )");
 }

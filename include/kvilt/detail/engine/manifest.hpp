@@ -40,6 +40,10 @@ public:
     // two, so that their backups do not replace each other. See docs/formats/backup.md.
     static constexpr const char* lineage_name = "/LINEAGE";
 
+    // While destroy() runs, CURRENT is empty and one of these files exists. See docs/formats/manifest.md.
+    static constexpr const char* destroying_name = "/KVILT-DESTROYING";
+    static constexpr const char* destroying_shards_name = "/KVILT-DESTROYING-SHARDS";
+
     // Returns the path of CURRENT, which every store has.
     static std::string current_path(const std::string& directory) { return directory + "/CURRENT"; }
     KVILT_DECL static Result<bool> exists(FileSystem& files, const std::string& directory);
@@ -47,6 +51,10 @@ public:
     // Reads the manifest that CURRENT names. Returns Errc::not_found if there is no store, Errc::incompatible for a
     // backup or a newer format version, and Errc::corruption if CURRENT or the manifest is damaged or has been lost.
     KVILT_DECL static Result<Manifest> read(const Environment& environment, const std::string& directory);
+
+    // Returns Errc::incompatible if the directory belongs to LevelDB or RocksDB. Changes nothing, and ignores I/O
+    // errors.
+    KVILT_DECL static Result<void> check_not_foreign(FileSystem& files, const std::string& directory);
 
     // Creates the first manifest in a directory that does not contain a store. A new identity is generated unless
     // `state` already has one, as it does for a copy.

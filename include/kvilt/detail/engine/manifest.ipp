@@ -17,6 +17,29 @@ KVILT_DECL Result<Manifest> Manifest::read(const Environment& environment, const
     return manifest;
 }
 
+KVILT_DECL Result<void> Manifest::check_not_foreign(FileSystem& files, const std::string& directory) {
+    constexpr Bytes head = "MANIFEST-";
+    bool foreign = false;
+    if (const auto file = files.open(current_path(directory), OpenMode::read)) {
+        char text[head.size()];
+        foreign = Bytes(text, (*file)->read_at(0, text, sizeof text).value_or(0)) == head;
+        if (!foreign) return {};
+    } else if (file.error() != Errc::not_found) {
+        return {};
+    }
+    const char* owner = "LevelDB";
+    if (const auto names = files.list(directory))
+        for (const std::string& name : *names) {
+            foreign = foreign || name.starts_with("MANIFEST-0"); // its CURRENT may have been lost
+            if (name == "IDENTITY" || name.starts_with("OPTIONS-")) owner = "RocksDB";
+        }
+    if (!foreign) return {};
+    return failure(Errc::incompatible, "open store",
+                   directory + " is a " + owner +
+                       " database, not a kvilt store: copy its entries to a new directory, as "
+                       "docs/guides/from_rocksdb.md describes");
+}
+
 KVILT_DECL Result<Manifest> Manifest::create(const Environment& environment, const std::string& directory,
                                              ManifestState state) {
     Manifest manifest(environment, directory);
@@ -149,8 +172,13 @@ KVILT_DECL Result<std::uint32_t> Manifest::read_current() {
         return failure(Errc::incompatible, "open store",
                        directory_ + " is a backup: restore it to a new directory, and open that");
     const auto number = parse_current({text, count});
-    if (!number) return failure(Errc::corruption, "open store", current + " does not name a manifest" + damage_cure);
-    return *number;
+    if (number) return *number;
+    KVILT_TRY(check_not_foreign(*files_, directory_));
+    for (const char* marker : {destroying_name, destroying_shards_name})
+        if (count == 0 && files_->exists(directory_ + marker).value_or(false))
+            return failure(Errc::incompatible, "open store",
+                           directory_ + " is partly destroyed: call kvilt::destroy() again to remove the rest");
+    return failure(Errc::corruption, "open store", current + " does not name a manifest" + damage_cure);
 }
 
 KVILT_DECL Result<std::uint32_t> Manifest::missing_current() {

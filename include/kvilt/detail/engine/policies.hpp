@@ -86,6 +86,7 @@ struct EngineOptions {
     std::size_t memory_bytes_max = 0; // 0 leaves each component with its own limit
     bool read_only = false;
     bool create = true;
+    bool error_if_exists = false;
     std::uint64_t lock_wait_us = 0;
     // The slot and format name of each policy that stores data on disk. On open, they must match the manifest.
     std::vector<std::pair<std::string, std::string>> formats{};

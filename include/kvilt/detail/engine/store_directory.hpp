@@ -49,9 +49,13 @@ KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDire
 struct DirectoryOptions {
     const Formats& formats;
     bool create;
+    bool error_if_exists;
     bool read_only;
     std::uint64_t lock_wait_us;
 };
+
+// The error for `error_if_exists`.
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> store_exists(const std::string& directory);
 
 // Creates the directory if necessary and allowed, locks it, and reads the manifest. Returns false if it does not
 // contain a store yet and the caller may create one.
@@ -59,8 +63,8 @@ KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const Directo
 
 template <class Options>
 Result<bool> open_store_directory(StoreDirectory& disk, const Options& options) {
-    return open_store_directory(
-        disk, DirectoryOptions{options.formats, options.create, options.read_only, options.lock_wait_us});
+    return open_store_directory(disk, DirectoryOptions{options.formats, options.create, options.error_if_exists,
+                                                       options.read_only, options.lock_wait_us});
 }
 
 } // namespace kvilt::engine

@@ -55,6 +55,11 @@ KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDire
     }
 }
 
+KVILT_DECL std::unexpected<Error> store_exists(const std::string& directory) {
+    return failure(Errc::exists, "open store",
+                   directory + " already holds a store: open it without .error_if_exists, or destroy() it first");
+}
+
 KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const DirectoryOptions& options) {
     FileSystem& files = *disk.environment.files;
     disk.directory = files.absolute(disk.directory);
@@ -64,6 +69,7 @@ KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const Directo
         return failure(Errc::not_found, "open store",
                        disk.directory +
                            " does not exist; a store is created only with {.create = true, .read_only = false}");
+    if (there) KVILT_TRY(Manifest::check_not_foreign(files, disk.directory)); // locking would write to its LOCK file
     if (!there) KVILT_TRY(files.create_directory(disk.directory));
     KVILT_TRY_ASSIGN(held, files.open_directory(disk.directory));
     disk.files = std::move(held);
@@ -74,6 +80,7 @@ KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const Directo
     auto manifest = Manifest::read(disk.environment, disk.directory);
     if (!manifest && manifest.error() == Errc::not_found && creates) return false;
     if (!manifest) return std::unexpected(std::move(manifest).error());
+    if (options.error_if_exists) return store_exists(disk.directory);
     disk.manifest = std::move(*manifest);
     KVILT_TRY(compare_formats(disk, options.formats));
     return true;

@@ -47,6 +47,7 @@ auto engine_options(const typename C::Options& options) {
                    .memory_bytes_max = options.memory_bytes_max,
                    .read_only = options.read_only,
                    .create = options.create,
+                   .error_if_exists = options.error_if_exists,
                    .lock_wait_us = to_us(options.lock_timeout)};
     if constexpr (EnginePolicies::on_disk) {
         const auto add = [&](std::string_view slot, std::string_view format) {

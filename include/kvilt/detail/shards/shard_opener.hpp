@@ -37,6 +37,7 @@ public:
         KVILT_TRY_ASSIGN(known, engine::open_store_directory(disk_, options_));
         engine::EngineOptions<P> each = engine::options_per_shard(options_, nodes.size());
         each.create = !known;
+        each.error_if_exists = false; // an interrupted creation leaves empty shards behind
         for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).check());
         for (const NodeSpec& node : nodes) {
             auto recovery = begin(each, node);
@@ -44,6 +45,9 @@ public:
             shards_.push_back(Shard{std::move(*recovery), {}, 0, {}});
         }
         if constexpr (P::durable) KVILT_TRY(drop_incomplete_batches());
+        for (const Shard& shard : shards_) // the top-level manifest may have been lost
+            if (options_.error_if_exists && (shard.highest != 0 || shard.recovery.flushed() != 0))
+                return engine::store_exists(disk_.directory);
         if (!options_.read_only)
             for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).claim());
         // An engine may flush or clean as soon as it starts, so every shard must finish recovery before any engine

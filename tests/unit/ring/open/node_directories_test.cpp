@@ -1,5 +1,7 @@
 // Checks that nodes keep using the directory in which the ring was opened, even when they are restarted later.
 
+#include <kvilt/destroy.hpp>
+
 #include "../../env/temporary_directory.hpp"
 #include "../ring.hpp"
 #include <filesystem>
@@ -231,4 +233,21 @@ TEST_CASE("node directories stay small if short-lived processes only read the ri
         if (run % 3 != 0) store.close().value();
         REQUIRE(world.files().list("ring/node-0").value().size() <= 16);
     }
+}
+
+TEST_CASE("a ring that exists fails error_if_exists until destroy has removed all of its nodes") {
+    const TemporaryDirectory root;
+    make_ring_with_external_node(root);
+    const Slotted::Options fresh{.partition = {.nodes = 3}, .error_if_exists = true};
+    const auto refused = [&] {
+        const auto opened = Slotted::open(root / "ring", fresh);
+        return !opened && opened.error() == Errc::exists;
+    };
+    CHECK(refused());
+    std::filesystem::remove(root / "ring/CURRENT");
+    CHECK(refused());
+    kvilt::destroy(root / "ring").value();
+    CHECK(!std::filesystem::exists(root / "ring"));
+    CHECK(std::filesystem::is_empty(root / "fourth"));
+    CHECK(!Slotted::open(root / "ring", fresh).value().contains(key(1)).value());
 }

@@ -100,6 +100,7 @@ public:
     Result<std::unique_ptr<Engine>> open_engine(NodeId node, bool fresh) const {
         engine::OptionsOf<P> options = options_;
         options.create = fresh;
+        options.error_if_exists = false; // applies to the ring as a whole
         if constexpr (P::tables && P::durable)
             if (options.log.spare_bytes_max != 0) options.reserve_users = reserve_users_;
         if constexpr (P::on_disk) {

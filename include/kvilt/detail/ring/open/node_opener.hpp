@@ -98,6 +98,7 @@ public:
             }
             directories_.follow(placement);
             ring_exists_ = ring_exists_ || !departed_members_file_.empty() || this->any_node_has_data();
+            if (ring_exists_ && options_.error_if_exists) return engine::store_exists(disk_.directory);
         }
         KVILT_TRY(this->open_all(placement));
         if constexpr (P::on_disk) {

@@ -1,0 +1,56 @@
+// Deletes a store. <kvilt/kvilt.hpp> does not include this header.
+// docs/guides/key_value.md, docs/formats/manifest.md
+#pragma once
+
+#include <kvilt/core/duration.hpp>
+#include <kvilt/detail/engine/node_owner.hpp>
+#include <kvilt/detail/engine/store_directory.hpp>
+#include <kvilt/detail/ring/open/members_file.hpp>
+#include <kvilt/env/posix.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt {
+
+/// Options for destroy().
+struct DestroyOptions {
+    /// The directories that the store's partition options choose for its shards or nodes, if any.
+    ///
+    /// The store does not record these, so destroy() leaves the ones that are not listed alone. A ring whose membership
+    /// has changed does record its directories, and they need not be listed.
+    std::vector<std::string> node_directories{};
+    /// How long to wait for another store to release each directory lock. By default, the call fails immediately.
+    Duration lock_timeout{};
+    /// The file system and other system services to use.
+    Environment environment = Environment::system();
+};
+
+/// Deletes the closed store in `directory`, whatever its policies, including its shards or nodes.
+///
+/// Only files with the names that kvilt uses are deleted, and only from a directory that is recognizably a store, which
+/// may be damaged. Other files stay, and so do checkpoints and backups. The directory itself is removed if it ends up
+/// empty. The call succeeds if there is no store. On success, the deletion is durable.
+///
+/// If the call is interrupted by a crash or an I/O error, the store is either intact, gone, or refuses to open with
+/// Errc::incompatible. It never opens with part of its data. Call destroy() again to finish. Of the errors below, only
+/// Errc::io and Errc::full can occur after something has been changed.
+///
+/// @retval Errc::locked The store, or one of its shards or nodes, is open in this process or another.
+/// @retval Errc::incompatible `directory` holds a backup, a LevelDB or RocksDB database, or a store of a newer version
+///     of kvilt; or a node directory belongs to another store.
+/// @retval Errc::corruption The directory has files or subdirectories that are named like a store's, but nothing
+///     confirms that they are. Delete them by hand.
+/// @retval Errc::invalid_argument All shards or nodes are in other directories, and `options` lists none of them.
+/// @retval Errc::full The file system cannot even create an empty file.
+/// @retval Errc::io A file operation failed.
+[[nodiscard]] KVILT_DECL Result<void> destroy(const std::string& directory, const DestroyOptions& options = {});
+
+} // namespace kvilt
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/destroy.ipp>
+#endif

@@ -1,0 +1,228 @@
+// Definitions for destroy.hpp.
+#pragma once
+
+#include <kvilt/destroy.hpp>
+
+namespace kvilt::destroying {
+
+// Whether `name` is `prefix` followed by at least `digits` digits.
+inline bool is_numbered(Bytes name, Bytes prefix, std::size_t digits) noexcept {
+    return name.starts_with(prefix) && name.size() >= prefix.size() + digits &&
+           name.find_first_not_of("0123456789", prefix.size()) == name.npos;
+}
+inline bool is_node(Bytes name) noexcept { return is_numbered(name, "shard-", 1) || is_numbered(name, "node-", 1); }
+inline bool has_records(Bytes name) noexcept { return is_numbered(name, "log-", 6) || is_numbered(name, "table-", 6); }
+
+// Matches every file that kvilt creates, except for CURRENT, OWNER, LOCK and the markers.
+inline bool is_data(Bytes name) noexcept {
+    if (name == "CURRENT.new" || name == "OWNER.new") return true;
+    if (name.ends_with(".new")) name.remove_suffix(4);
+    for (const Bytes fixed : {"HISTORY", "CLOCK", "LINEAGE", "ballast", "latency-probe"})
+        if (name == fixed) return true;
+    const std::size_t dash = name.rfind('-');
+    return has_records(name) || is_numbered(name, "manifest-", 6) || is_numbered(name, "MEMBERS-", 1) ||
+           (is_numbered(name.substr(0, dash), "history-", 6) && is_numbered(name.substr(dash), "-", 1));
+}
+
+// Whether these are the formats of a store with shards or nodes, or of one of those shards or nodes.
+inline bool is_distributed(const engine::Formats& formats) noexcept {
+    for (const auto& [slot, format] : formats)
+        if ((slot == "partition" && format != "single") || slot == "replication") return true;
+    return false;
+}
+
+// Deletes a store in steps that a crash may interrupt.
+//
+// 1. Every directory is checked and locked before anything is changed.
+// 2. The store stays intact until its CURRENT is atomically replaced by an empty file, which no release can open.
+// 3. A marker file is durable before that. It proves to a later call that the remaining files belong to a store, and
+//    its name tells whether the subdirectories do. Both files are empty, so that they fit on a full disk.
+// 4. A file that is needed to find or recognize others is deleted only after their deletion is durable.
+class Destroyer {
+public:
+    Destroyer(const std::string& directory, const DestroyOptions& options)
+        : options_(options), files_(*options.environment.files), directory_(files_.absolute(directory)) {}
+
+    Result<void> run() {
+        KVILT_TRY_ASSIGN(there, files_.exists(directory_));
+        if (!there) return {};
+        KVILT_TRY(inspect()); // first without the lock, which would create a file in someone else's directory
+        if (!is_store_ && !names_.empty() && names_ != Names{"LOCK"}) return {};
+        KVILT_TRY(lock(directory_));
+        KVILT_TRY(inspect());
+        if (is_store_) {
+            if (has_nodes_) KVILT_TRY(find_nodes());
+            KVILT_TRY(mark());
+            for (const std::string& node : nodes_) KVILT_TRY(remove_node(node));
+            KVILT_TRY(remove_data(directory_, !has_nodes_));
+            KVILT_TRY(remove(directory_, {"OWNER", "CURRENT"}));
+            KVILT_TRY(remove(directory_, {Manifest::destroying_name + 1, Manifest::destroying_shards_name + 1}));
+        }
+        KVILT_TRY(remove(directory_, {"LOCK"}));
+        remove_if_empty(directory_);
+        return {};
+    }
+
+private:
+    using Manifest = engine::Manifest;
+    using Names = std::vector<std::string>;
+
+    bool has(Bytes name) const { return std::find(names_.begin(), names_.end(), name) != names_.end(); }
+    bool has(bool (*matches)(Bytes)) const { return std::any_of(names_.begin(), names_.end(), matches); }
+
+    Result<std::string> head_of(const std::string& name) const {
+        KVILT_TRY_ASSIGN(file, files_.open(directory_ + "/" + name, OpenMode::read));
+        std::string head(FileHeader::bytes + 64, '\0');
+        KVILT_TRY_ASSIGN(count, file->read_at(0, head.data(), head.size()));
+        head.resize(count);
+        return head;
+    }
+
+    // Decides whether the directory holds a store, and whether that store has shards or nodes.
+    Result<void> inspect() {
+        KVILT_TRY(Manifest::check_not_foreign(files_, directory_));
+        KVILT_TRY_ASSIGN(names, files_.list(directory_));
+        names_ = std::move(names);
+        KVILT_TRY_ASSIGN(current, has("CURRENT") ? head_of("CURRENT") : std::string());
+        has_nodes_ = has(Manifest::destroying_shards_name + 1);
+        is_store_ = current.empty() && (has_nodes_ || has(Manifest::destroying_name + 1));
+        if (is_store_) return {};
+        const auto manifest = Manifest::read(options_.environment, directory_);
+        if (manifest) {
+            identity_ = manifest->identity();
+            is_store_ = true;
+            const bool is_one_node = !has(is_node) && (has(has_records) || has(engine::NodeOwner::file_name));
+            has_nodes_ = is_distributed(manifest->state().formats) && !is_one_node;
+            return {};
+        }
+        if (manifest.error() != Errc::corruption && manifest.error() != Errc::not_found)
+            return std::unexpected(manifest.error());
+        has_nodes_ = !has(has_records);
+        is_store_ = engine::parse_current(current) || Manifest::is_marked(current);
+        for (const std::string& name : names_)
+            if (!is_store_ && is_numbered(name, "manifest-", 6)) {
+                KVILT_TRY_ASSIGN(header, head_of(name));
+                is_store_ = FileHeader::read(header, "man").has_value();
+            }
+        if (is_store_ || (!has("CURRENT") && !has(has_records) && !has(is_node))) return {};
+        return failure(Errc::corruption, "destroy store",
+                       directory_ + " has no manifest, so its contents may not belong to a store: delete them by hand");
+    }
+
+    Result<void> lock(const std::string& directory) {
+        KVILT_TRY_ASSIGN(id, files_.identify(directory));
+        if (std::find(locked_.begin(), locked_.end(), id) != locked_.end()) return {}; // listed under two paths
+        KVILT_TRY_ASSIGN(held, files_.open_directory(directory));
+        const engine::StoreDirectory disk{
+            .files = std::move(held), .environment = options_.environment, .directory = directory};
+        KVILT_TRY_ASSIGN(taken, engine::lock_directory(disk, LockMode::exclusive, to_us(options_.lock_timeout)));
+        locks_.push_back(std::move(taken));
+        locked_.push_back(id);
+        return {};
+    }
+
+    // Finds, checks and locks the directories of the shards or nodes.
+    Result<void> find_nodes() {
+        Names chosen;
+        for (const std::string& path : options_.node_directories) chosen.push_back(files_.absolute(path));
+        KVILT_TRY_ASSIGN(table, cluster::MembersFile(files_, directory_).read());
+        if (table)
+            for (const cluster::MemberTable::Member& member : table->members) {
+                const std::string& path = member.spec.directory;
+                if (path.empty() || member.state == cluster::MemberState::gone) continue;
+                chosen.push_back(path.starts_with("./") ? directory_ + path.substr(1) : path);
+            }
+        if (identity_ != 0 && chosen.empty() && !has(is_node))
+            return failure(Errc::invalid_argument, "destroy store",
+                           "the shards or nodes of " + directory_ + " are elsewhere: list them in .node_directories");
+        for (const std::string& name : names_)
+            if (is_node(name)) KVILT_TRY(add_node(directory_ + "/" + name, true));
+        for (const std::string& path : chosen) KVILT_TRY(add_node(path, is_within(lexically_normal(path), directory_)));
+        return {};
+    }
+
+    Result<void> add_node(const std::string& node, bool is_inside) {
+        const auto names = files_.list(node);
+        if (!names && (names.error() == Errc::not_found || names.error().os_code == ENOTDIR)) return {};
+        KVILT_TRY(names);
+        KVILT_TRY(Manifest::check_not_foreign(files_, node));
+        if (!is_inside && std::count(names->begin(), names->end(), engine::NodeOwner::file_name) == 0) {
+            if (std::count(names->begin(), names->end(), "CURRENT") == 0) return {};
+            return failure(Errc::incompatible, "destroy store",
+                           node + " does not name " + directory_ + " as its owner: destroy() it separately");
+        }
+        // An identity of 0 would skip some of the checks. If the real one is lost, 1 matches no other manifest.
+        KVILT_TRY(engine::NodeOwner(files_, directory_, identity_ | 1, node).check());
+        KVILT_TRY(lock(node));
+        nodes_.push_back(node);
+        return {};
+    }
+
+    Result<void> create_empty(const std::string& path) {
+        const auto file = files_.open(path, OpenMode::create);
+        if (file) return (*file)->sync();
+        return file.error() == Errc::exists ? Result<void>() : std::unexpected(file.error());
+    }
+
+    Result<void> mark() {
+        KVILT_TRY(remove(directory_, {"CURRENT.new"}));
+        KVILT_TRY(
+            create_empty(directory_ + (has_nodes_ ? Manifest::destroying_shards_name : Manifest::destroying_name)));
+        KVILT_TRY(create_empty(directory_ + "/CURRENT.new"));
+        KVILT_TRY(files_.sync_directory(directory_));
+        KVILT_TRY(files_.rename(directory_ + "/CURRENT.new", Manifest::current_path(directory_)));
+        return files_.sync_directory(directory_);
+    }
+
+    // Durably removes those of the files that exist.
+    Result<void> remove(const std::string& directory, const Names& names) {
+        for (const std::string& name : names)
+            if (auto removed = files_.remove(directory + "/" + name); !removed && removed.error() != Errc::not_found)
+                return removed;
+        return files_.sync_directory(directory);
+    }
+
+    Result<void> remove_data(const std::string& directory, bool is_engine) {
+        KVILT_TRY_ASSIGN(names, files_.list(directory));
+        std::erase_if(names,
+                      [&](const std::string& name) { return !is_data(name) || (!is_engine && has_records(name)); });
+        return remove(directory, names);
+    }
+
+    Result<void> remove_node(const std::string& node) {
+        KVILT_TRY_ASSIGN(there, files_.exists(node));
+        if (!there) return {}; // listed twice
+        KVILT_TRY(remove_data(node, true));
+        KVILT_TRY(remove(node, {"CURRENT", "LOCK"}));
+        KVILT_TRY(remove(node, {"OWNER"}));
+        if (!is_within(node, directory_)) return {}; // the user has created that directory, or mounted a disk there
+        remove_if_empty(node);
+        return files_.sync_directory(directory_);
+    }
+
+    // The trailing slash keeps a symbolic link to the directory from being removed instead.
+    void remove_if_empty(const std::string& directory) { remove_if_possible(files_, directory + "/"); }
+
+    const DestroyOptions& options_;
+    FileSystem& files_;
+    std::string directory_;
+    Names names_{}; // the entries of directory_
+    bool is_store_ = false;
+    bool has_nodes_ = false;
+    std::uint64_t identity_ = 0; // 0 unless the manifest is readable
+    Names nodes_{};
+    std::vector<FileId> locked_{};
+    std::vector<std::unique_ptr<DirectoryLock>> locks_{};
+};
+
+} // namespace kvilt::destroying
+
+namespace kvilt {
+
+KVILT_DECL Result<void> destroy(const std::string& directory, const DestroyOptions& options) {
+    auto done = destroying::Destroyer(directory, options).run();
+    if (!done && Bytes(done.error().operation).starts_with("open ")) done.error().operation = "destroy store";
+    return done;
+}
+
+} // namespace kvilt

@@ -1,0 +1,2 @@
+// Part of kvilt::compiled: destroy().
+#include <kvilt/destroy.ipp>
