@@ -101,6 +101,7 @@ nav:
           - etcd and Redis: guides/etcd_and_redis.md
       - Coming from another store:
           - RocksDB and LevelDB: guides/from_rocksdb.md
+          - Run LevelDB programs unchanged: guides/leveldb.md
           - LMDB: guides/from_lmdb.md
           - SQLite: guides/from_sqlite.md
   - Reference:

@@ -1,6 +1,7 @@
 // A durable, ordered store: an LSM tree with a write-ahead log (WAL). Shows batches, scans, snapshots, options, backups
 // and statistics.
 #include <kvilt/backup.hpp>
+#include <kvilt/destroy.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
@@ -41,6 +42,13 @@ int main() {
     expect(text_of(ledger->scan(between("account/1", "account/2")).reverse()) == "account/2=177 account/1=1100 ",
            "a reverse scan returns them in descending order");
     {
+        auto cursor = ledger->cursor(prefix("account/"));
+        std::string keys;
+        for (cursor.seek_for_prev("account/5").value(); cursor.valid(); cursor.prev().value()) keys += cursor.key();
+        expect(keys == "account/2account/1", "a cursor walks backward from any key");
+        expect(cursor.last().value() && cursor.value() == "177", "and can be repositioned");
+    }
+    {
         auto snapshot = ledger->snapshot();
         ledger->erase("account/2").value();
         expect(snapshot.get("account/2").value() == "177", "the snapshot still sees the erased value");
@@ -55,6 +63,9 @@ int main() {
     backups.keep_last(10).value();     // deletes all but the ten newest backups
 
     ledger->put("account/3", "5").value();
+    const std::uint64_t bytes = ledger->approximate_size(prefix("account/")).value();
+    ledger->compact(prefix("account/")).value();
+    expect(bytes > 0, "the estimate covers memtables and SSTables");
     ledger->compact().value();
     expect(ledger->stats().table_entries == 3, "compaction leaves only live entries");
     expect(ledger->verify().value() > 0, "all checksums on disk are valid");
@@ -75,4 +86,8 @@ int main() {
     backups.restore("ledger-restored").value(); // the newest backup; pass a number to restore an older one
     expect(text_of(Ledger::open("ledger-restored")->scan(all())) == text_of(copy->scan(all())),
            "the restored backup matches the checkpoint");
+
+    ledger->close().value();
+    kvilt::destroy("ledger").value();
+    expect(Ledger::open("ledger", {.error_if_exists = true}).has_value(), "a destroyed store can be created anew");
 }
