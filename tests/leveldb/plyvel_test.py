@@ -221,7 +221,11 @@ def check_errors(directory, original):
         table.seek(100_000)
         table.write(b"damage")
     db = plyvel.DB(directory)
-    fails(lambda: list(db), "Corruption")
+    fails(lambda: [db.get(key) for key in entries], "Corruption")
+    iterator = db.raw_iterator()  # plyvel's other iterator stops at an error without reporting it
+    iterator.seek_to_first()
+    fails(lambda: [iterator.next() for _ in entries], "Corruption")
+    iterator.close()
     db.close()
     plyvel.repair_db(directory)
     db = plyvel.DB(directory)
@@ -303,7 +307,7 @@ def check_importer(library, importer, root):
     refused(root + "/custom", root + "/failed", "comparator")
     assert not glob.glob(root + "/failed*") and not glob.glob(root + "/*.import-*")
     in_child(library, destroy, original)
-    assert not os.path.exists(original)
+    assert not files_of(original)
 
 
 def destroy(directory):
