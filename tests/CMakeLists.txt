@@ -135,6 +135,7 @@ endfunction()
 set(unit_groups
     "store=backend|backup|database|engine|expiry|feed|front|monitoring|salvage|shards|transfer"
     "store=codec/alternatives|codec/time|tool/frozen_files"
+    "store=collections/multi_valued|collections/sequence"
     "ring=allocations/ring_hot_path|transfer/dual_store"
     "collections=txn"
     "env=testing/memory_world")

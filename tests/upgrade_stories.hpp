@@ -14,6 +14,7 @@
 #include <random>
 #include <set>
 #include <string>
+#include <vector>
 
 namespace stories {
 
@@ -29,6 +30,7 @@ struct Fields {
     std::int32_t group = 0;
     std::optional<std::int32_t> badge{};
     std::string note = "none";
+    std::vector<std::int32_t> tags{};
     bool operator==(const Fields&) const = default;
 };
 
@@ -38,14 +40,15 @@ struct Version0 {
     std::int32_t cents = 0;
     std::int32_t group = 0;
 };
-struct Version1 { // adds a field with a unique index, and no longer has the index on `group`
+struct Version1 { // adds fields with a unique and a multi-valued index, and no longer has the index on `group`
     std::int32_t id = 0;
     std::string name{};
     std::int32_t cents = 0;
     std::int32_t group = 0;
     std::optional<std::int32_t> badge{};
+    std::vector<std::int32_t> tags{};
 };
-struct Version2 { // from another branch: lacks `group` and `badge`, adds `note`, and has no index
+struct Version2 { // from another branch: lacks `group`, `badge` and `tags`, adds `note`, and has no index
     std::string note = "none";
     std::int32_t id = 0;
     std::int32_t cents = 0;
@@ -58,6 +61,7 @@ struct Version3 { // has all fields, widens `cents`, and makes names unique
     std::int32_t group = 0;
     std::optional<std::int32_t> badge{};
     std::string note = "none";
+    std::vector<std::int32_t> tags{};
 };
 struct Version4 { // migration 1 keeps the type and multiplies `cents`; migration 2 renames `name`
     std::int32_t id = 0;
@@ -66,7 +70,16 @@ struct Version4 { // migration 1 keeps the type and multiplies `cents`; migratio
     std::int32_t group = 0;
     std::optional<std::int32_t> badge{};
     std::string note = "none";
+    std::vector<std::int32_t> tags{};
 };
+
+// Two releases of the newest version disagree on a computed key.
+template <std::uint32_t version>
+std::int64_t bracket_of(const Version4& row) {
+    return row.cents / (100 * version);
+}
+template <std::uint32_t version>
+using ByBracket = Index<kvilt::computed<"bracket", version, bracket_of<version>>>;
 
 template <class Row, class... Indexes>
 using Users = kvilt::Table<Row, kvilt::PrimaryKey<&Row::id>, Indexes...>;
@@ -82,6 +95,7 @@ void for_each_field(Row& row, Fields& fields, Visitor visit) {
     if constexpr (requires { row.group; }) visit(row.group, fields.group);
     if constexpr (requires { row.badge; }) visit(row.badge, fields.badge);
     if constexpr (requires { row.note; }) visit(row.note, fields.note);
+    if constexpr (requires { row.tags; }) visit(row.tags, fields.tags);
 }
 template <class Row>
 Row row_of(int id, Fields fields) {
@@ -227,7 +241,7 @@ private:
             case 0:
                 return made(Users<Version0, Index<&Version0::group>, Index<&Version0::cents>>::open(in, "users"));
             case 1:
-                return made(Users<Version1, UniqueIndex<&Version1::badge>>::open(in, "users"));
+                return made(Users<Version1, UniqueIndex<&Version1::badge>, Index<&Version1::tags>>::open(in, "users"));
             case 2:
                 return made(Users<Version2>::open(in, "users"));
             case 3:
@@ -235,7 +249,9 @@ private:
             case 4:
                 return made(Third::open(in, "users", to_cents));
             default:
-                return made(Users<Version4, Index<&Version4::title>>::open(in, "users", to_cents, rename));
+                if (step_ % 2 == 0) return made(Users<Version4, ByBracket<1>>::open(in, "users", to_cents, rename));
+                return made(
+                    Users<Version4, Index<&Version4::title>, ByBracket<2>>::open(in, "users", to_cents, rename));
             }
         };
         Result<Program> program = open_table();
@@ -334,6 +350,7 @@ private:
         Fields fields{"name " + std::to_string(below(30)), static_cast<std::int64_t>(below(100)) - 50,
                       static_cast<int>(below(3)), std::nullopt, "note " + std::to_string(below(3))};
         if (below(2) == 0) fields.badge = static_cast<int>(below(20));
+        if (fields.badge) fields.tags = {*fields.badge % 3, fields.group};
         log_ += "write" + std::to_string(static_cast<int>(kind)) + ":" + std::to_string(id) + "@" +
                 std::to_string(slot) + " ";
         const Result<bool> written = program.write(kind, id, fields);

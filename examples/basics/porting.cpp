@@ -93,7 +93,7 @@ struct User {
     std::string city;
     std::int32_t age = 0;
 };
-using Users = kvilt::Table<User, kvilt::PrimaryKey<&User::id>, kvilt::UniqueIndex<&User::email>,
+using Users = kvilt::Table<User, kvilt::PrimaryKey<&User::id>, kvilt::AutoIncrement, kvilt::UniqueIndex<&User::email>,
                            kvilt::Index<&User::city, &User::age>>;
 
 // A table with indexes, a range query, and generated IDs.
@@ -101,16 +101,10 @@ void from_sqlite() {
     auto db = kvilt::Database::open("from-sqlite", {.sync_every_write = true}).value();
     auto users = Users::open(db, "users").value();
 
-    auto sequences = kvilt::Map<std::string, std::int64_t>::open(db, "sequences").value();
-    const auto add_user = [&](auto& t) {
-        const std::int64_t next = t.in(sequences).get("users").value().value_or(0) + 1;
-        t.in(sequences).put("users", next);
-        t.in(users).put({next, "ann@example.org", "Oslo", 34});
-        return next;
-    };
-    const std::int64_t id = kvilt::transact(db, add_user).value();
+    const User ann{.email = "ann@example.org", .city = "Oslo", .age = 34};
+    const std::int64_t id = users.insert(ann).value();
     expect(id == 1, "the first user gets ID 1");
-    expect(kvilt::transact(db, add_user).error() == kvilt::Errc::exists, "the unique index rejects a duplicate email");
+    expect(users.insert(ann).error() == kvilt::Errc::exists, "the unique index rejects a duplicate email");
 
     for (const User& user : users.by<&User::city>("Oslo").between(30, 39).limit(10)) std::cout << user.email << '\n';
     expect(users.by<&User::city>("Oslo").between(30, 39).count().value() == 1, "the index finds the user");

@@ -186,8 +186,10 @@ template <class S, class Key>
     else
         records.put(position_key, commit.position());
     bool changes_catalogue = false;
-    records.for_each(
-        [&](const LogRecord& record) { changes_catalogue |= collections::is_catalogue_key(record.key()); });
+    records.for_each([&](const LogRecord& record) { // an id sequence changes with every insert, and affects no schema
+        changes_catalogue |=
+            collections::is_catalogue_key(record.key()) && !record.key().starts_with(collections::sequence_key_prefix);
+    });
     if (changes_catalogue)
         records.add({.key = collections::catalogue_key(collections::replica_key_prefix, ""),
                      .cell = {.value = KeyView(position_key)}});

@@ -22,8 +22,12 @@ struct Job {
     int id = 0;
     std::string request;
     int due = 0;
+    std::vector<int> queues{};
 };
-using Jobs = kvilt::Table<Job, kvilt::PrimaryKey<&Job::id>, kvilt::Index<&Job::due>, kvilt::UniqueIndex<&Job::request>>;
+inline std::size_t request_length(const Job& job) { return job.request.size(); }
+inline constexpr auto job_length = kvilt::computed<"length", 1, request_length>;
+using Jobs = kvilt::Table<Job, kvilt::PrimaryKey<&Job::id>, kvilt::AutoIncrement, kvilt::Index<&Job::due>,
+                          kvilt::UniqueIndex<&Job::request>, kvilt::Index<&Job::queues>, kvilt::Index<job_length>>;
 
 template <class Suite>
 void test_maps(Suite& suite) {
@@ -34,7 +38,7 @@ void test_maps(Suite& suite) {
                    auto names = Map<int, std::string>::open(store, "names").value();
                    CHECK(links.put_if_absent("a", {"example.org", 1}).value());
                    CHECK(!links.put_if_absent("a", {"example.com", 1}).value());
-                   CHECK(links.update("a", [](Link& link) { ++link.hits; }).value());
+                   CHECK(links.update_and_get("a", [](Link& link) { ++link.hits; }).value() == Link{"example.org", 2});
                    CHECK(!links.update("b", [](Link& link) { ++link.hits; }).value());
                    names.put(7, "seven").value();
                    store.put("a", "the store's own").value();
@@ -70,6 +74,10 @@ void test_maps(Suite& suite) {
                    CHECK(keys(map.scan()) == std::vector{-4, 0, 3, 500});
                    CHECK(keys(map.scan().reverse()) == std::vector{500, 3, 0, -4});
                    CHECK(keys(map.query().range(-3, 500)) == std::vector{0, 3});
+                   CHECK(map.count().value() == 4);
+                   const auto page = map.query().limit(3).page().value();
+                   CHECK(keys(page.rows) == std::vector{-4, 0, 3});
+                   CHECK(keys(map.query().after(page.next)) == std::vector{500});
                    CHECK(keys_of(store.scan(kvilt::all())).empty()); // shows no rows of maps
                    CHECK(map.pop_first().value() == std::pair(-4, -8));
                    map.erase(map.query().range(1, 100)).value();
@@ -128,11 +136,11 @@ void test_tables(Suite& suite) {
     });
     suite.test(covers<collections, Needs::a_store, scan, apply, Needs::threads>, "indexes find rows", [](auto& store) {
         auto jobs = Jobs::open(store, "jobs").value();
-        for (int id = 0; id < 9; ++id) jobs.put({id, "job " + std::to_string(id), id % 3}).value();
+        for (int id = 1; id <= 9; ++id) jobs.put({id, "job " + std::to_string(id), id % 3}).value();
         CHECK(jobs.template by<&Job::due>(1).count().value() == 3);
-        CHECK(fails(jobs.put({9, "job 4", 0}), kvilt::Errc::exists));
+        CHECK(fails(jobs.put({10, "job 4", 0}), kvilt::Errc::exists));
         at_once(4, [&](std::size_t thread) {
-            for (int id = 0; id < 9; ++id)
+            for (int id = 1; id <= 9; ++id)
                 jobs.update(id, [&](Job& job) { job.due = static_cast<int>(thread); }).value();
         });
         std::uint64_t rows = 0;
@@ -141,6 +149,23 @@ void test_tables(Suite& suite) {
         CHECK(jobs.verify().has_value());
         CHECK(jobs.template by<&Job::request>("job 4").first().value()->id == 4);
     });
+    suite.test(covers<collections, Needs::a_store, scan, apply, Needs::threads>,
+               "concurrent inserts get distinct ids, and an index finds each of their rows once", [](auto& store) {
+                   auto jobs = Jobs::open(store, "jobs").value();
+                   std::atomic<int> sum = 0;
+                   at_once(4, [&](std::size_t thread) {
+                       const int queue = static_cast<int>(thread);
+                       for (int n = 0; n < 5; ++n)
+                           sum += jobs.insert({0, std::to_string(5 * queue + n), 0, {queue, queue + 1}}).value();
+                   });
+                   CHECK(sum == 20 * 21 / 2);
+                   CHECK(jobs.template by<&Job::queues>(1).count().value() == 10);
+                   CHECK(jobs.template by<&Job::queues>().between(1, 2).count().value() == 15);
+                   CHECK(jobs.template by<job_length>(2).count().value() == 10);
+                   CHECK(jobs.verify().value() == 20);
+                   jobs.clear().value();
+                   CHECK(jobs.insert({}).value() == 21);
+               });
 }
 
 template <class Suite>

@@ -212,6 +212,23 @@ public:
         });
     }
 
+    /// Updates the value of `key` like update(), and returns a copy of the new value.
+    ///
+    ///     const int hits = *counters.update_and_get("home", [](int& n) { ++n; }).value();
+    ///
+    /// @return The value that this call wrote, or an empty optional if it wrote nothing or erased the entry.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
+    template <class K = BracedKey, class Change>
+    [[nodiscard]] Answer<std::optional<Value>> update_and_get(const K& key, Change&& change,
+                                                              const PutOptions& options = {}) {
+        std::optional<Value> written;
+        KVILT_TRY(update(key, collections::copying_result(change, written), options));
+        return written;
+    }
+
     /// Removes `key` and its value. Erasing a key that does not exist is not an error.
     ///
     /// @retval Errc::conflict On a ring with conflict::Version or vector clocks, `options.context` is missing or does
@@ -393,13 +410,22 @@ public:
     /// Returns a Query over the entries whose keys start with the fields in `named`, or over all entries if none are
     /// given.
     ///
-    /// For example, `links.query().prefix("k3")` selects by string prefix. Nothing is read until the query is run.
+    /// For example, `links.query().prefix("k3")` selects by string prefix, and `links.query().limit(50).page()` returns
+    /// the first page of all entries. Nothing is read until the query is run.
     template <class... Named>
     [[nodiscard]] auto query(const Named&... named) const {
         static_cast<void>(sizeof(this->check()));
         return collections::make_query<std::pair<Key, Value>, Key>(
             collections::MapSource<S>{backend_, at_, collection_}, this->row_prefix(), named...);
     }
+
+    /// Returns the number of entries, like `query().count()`. This reads every entry, so it takes linear time.
+    ///
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
+    [[nodiscard]] Answer<std::uint64_t> count() const { return query().count(); }
 
     /// Estimates how many bytes the map takes, without scanning. See Maintenance::approximate_size().
     ///

@@ -35,7 +35,23 @@ struct PrimaryKey {
     static bool append_shape(std::string& to) {
         return collections::append_members_shape<Row, partition, sort...>(to);
     }
+
+    // Returns the row's key in the store. `rows` is the table's prefix.
+    template <class Row>
+    static std::string key_of(std::string rows, const Row& row) {
+        collections::append_row_key<collections::TypeOf<partition>, collections::TypeOf<sort>...>(rows, row.*partition,
+                                                                                                  row.*sort...);
+        return rows;
+    }
     /// @endcond
 };
+
+/// Gives a Table a sequence of ids, which Table::insert() assigns to new rows.
+///
+///     using Issues = kvilt::Table<Issue, kvilt::PrimaryKey<&Issue::id>, kvilt::AutoIncrement>;
+///
+/// The primary key must be a single integer field, and the store must be one that supports indexes. You can add this
+/// argument to a table that already has rows; the sequence then continues after the largest id.
+struct AutoIncrement {};
 
 } // namespace kvilt

@@ -131,6 +131,10 @@ struct QueryRange<Cursor, std::pair<Key, Value>, true> {
 /// field sorts before or after all keys. Multiple conditions are combined with AND. They modify the query in place, so
 /// you can add them step by step: `if (newest) query.reverse();`
 ///
+/// **Multi-valued indexes.** A row that matches through several elements appears once, at its first match in the
+/// query's order. This also holds for count(), for limit() and across pages, as long as the row does not change between
+/// them. The row is still read once per match.
+///
 /// **Lifetime.** A query holds no cursor, so it can be copied freely. It may outlive its store, in which case running
 /// it fails with Errc::closed.
 ///
@@ -143,7 +147,7 @@ class Query {
     // These aliases are templates so that they are instantiated only when a query is run. A store that cannot scan a
     // map can then still use a Query to erase a range of it.
     template <class From = Source>
-    using Limited = collections::LimitedCursor<decltype(std::declval<const From&>().scan({}, {}))>;
+    using Limited = collections::LimitedCursor<decltype(std::declval<const From&>().scan({}, {}, {}))>;
     template <class From = Source>
     using Cursor = detail::LeasedCursor<Limited<From>>;
     template <class From = Source>
@@ -495,7 +499,7 @@ private:
     Cursor<From> cursor(Range rows, std::size_t rows_max) const {
         return Cursor<From>(source_.backend.lifetime(), [&] {
             if (rows.empty()) return Limited<From>(std::nullopt, 0);
-            return Limited<From>(source_.scan(placed_key(), std::move(rows)), rows_max);
+            return Limited<From>(source_.scan(placed_key(), std::move(rows), rows_), rows_max);
         });
     }
 

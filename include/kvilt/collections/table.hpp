@@ -34,10 +34,11 @@ class Table {
 ///     using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, kvilt::Index<&Order::status>>;
 ///     auto orders = Orders::open(store, "orders").value();
 ///
-/// The PrimaryKey can be followed by any number of Index and UniqueIndex arguments, and finally by the store type,
-/// which open() deduces and which defaults to Database. Each write updates the row and its index entries atomically. To
-/// use a table in a transaction, a snapshot or a batch, call `t.in(orders)`, `snapshot.in(orders)` or
-/// `batch.in(orders)`. This class is unrelated to the `Table` policy of Store, which manages SSTables.
+/// The PrimaryKey can be followed by AutoIncrement, by any number of Index and UniqueIndex arguments, and finally by
+/// the store type, which open() deduces and which defaults to Database. Each write updates the row and its index
+/// entries atomically. To use a table in a transaction, a snapshot or a batch, call `t.in(orders)`,
+/// `snapshot.in(orders)` or `batch.in(orders)`. This class is unrelated to the `Table` policy of Store, which manages
+/// SSTables.
 ///
 /// **Keys.** Operations take the fields of the primary key as separate arguments, in order. Arguments are matched by
 /// value, not by type, and an integer outside the range of its field matches no row. The store's size limits apply, but
@@ -66,6 +67,11 @@ class Table<Row, PrimaryKey<partition, sort...>, Rest...>
     template <class Store>
     using TableOf = typename Indexes::template TableOf<Row, Key, Store>;
     static constexpr bool indexed = Indexes::size != 0;
+    static constexpr bool has_sequence = Indexes::has_sequence;
+    using Id = collections::TypeOf<partition>;
+    static_assert(!has_sequence || (sizeof...(sort) == 0 && std::integral<Id> && !std::same_as<Id, bool>),
+                  "kvilt: AutoIncrement needs a primary key that is a single integer field, as in "
+                  "PrimaryKey<&Issue::id>.");
     using Rows::at_, Rows::backend_, Rows::collection_;
 
 public:
@@ -86,7 +92,8 @@ public:
     /// Schema changes and the migrations in `functions` work as in Map::open(). A newly declared index is built before
     /// the call returns, and other processes can keep writing while it is built. An existing index that this type does
     /// not declare is still maintained by every write until you call drop_index(). A migration rebuilds the declared
-    /// indexes and drops all others.
+    /// indexes and drops all others. An index whose \ref computed key has a different version is rebuilt, and so is an
+    /// index that kvilt 0.13 or earlier built on a vector as a whole.
     ///
     /// If a migration fails, or the call returns one of the first five codes below, the table is left unchanged.
     ///
@@ -131,11 +138,41 @@ public:
 
     // ---- writing
 
+    /// Inserts `row` under a new id, and returns that id. The table must be declared with AutoIncrement.
+    ///
+    ///     const auto id = issues.insert({.title = "Crash on startup"}).value();
+    ///
+    /// Ids start at 1, and each is greater than every id that the table has ever held, including ids that were passed
+    /// to put() and ids of rows that were erased or have expired. The id is recorded in the same commit as the row, so
+    /// it is exactly as durable: it can be assigned again only if its transaction does not commit, or if the row was
+    /// not synced and is lost in a crash. Dropping the table resets the sequence.
+    ///
+    /// Compared with put(), the call costs two more point lookups, a seek in each shard and one more record in the
+    /// commit. Concurrent transactions that insert into the same table conflict, and all but one are retried.
+    ///
+    /// @retval Errc::invalid_argument The row's id is not 0. To choose the id yourself, call put_if_absent().
+    /// @retval Errc::exists The row would violate a unique index. An enclosing transaction can still commit.
+    /// @retval Errc::full The table has held the largest value of the id's type, or the disk is full.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
+    [[nodiscard]] Result<Id> insert(Row row, const PutOptions& options = {}) {
+        KVILT_TRY(this->check_write());
+        static_assert(has_sequence, "kvilt: insert() assigns an id, so the table needs kvilt::AutoIncrement after its "
+                                    "primary key. To choose the key yourself, call put() or put_if_absent().");
+        if constexpr (has_sequence)
+            KVILT_TRY(this->write_conditionally(
+                [&](const Definition& current) { return insert_row(current, row, options); }));
+        return row.*partition;
+    }
+
     /// Inserts `row`, replacing any row with the same primary key, and updates the indexes.
     ///
     /// If the table has indexes, the old row is read first so that its index entries can be removed.
     ///
     /// @retval Errc::exists The row would violate a unique index.
+    /// @retval Errc::invalid_argument The table has AutoIncrement and the row's id is 0. Call insert().
     /// @retval Errc::conflict On a ring, `options.context` is missing or out of date (conflict::Version), or refers to
     ///     a write that never happened (vector clocks). Fetch the key again.
     /// @retval Errc::siblings On a ring with vector clocks, the key already has the maximum number of siblings.
@@ -176,8 +213,9 @@ public:
     [[nodiscard]] Answer<bool> put_if_absent(const Row& row, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
+        if constexpr (has_sequence) KVILT_TRY(check_has_id(row));
         const std::string key = key_of(row);
-        const auto insert = [&](std::optional<Row>& old) {
+        const auto create = [&](std::optional<Row>& old) {
             if (old) return false;
             old = row;
             return true;
@@ -185,7 +223,7 @@ public:
         return this->write_conditionally([&](const Definition& current) {
             if constexpr (collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current))
-                    return indexes().change_row(*backend_, current, key, options, false, insert);
+                    return indexes().change_row(*backend_, current, key, options, false, create);
             return collections::swap_value(*backend_, current, key, std::nullopt, Bytes(current.encode(row)), options);
         });
     }
@@ -208,6 +246,23 @@ public:
                                       const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         return update_row(find_key(first, rest...), options, change);
+    }
+
+    /// Updates a row like update(), and returns a copy of the new row.
+    ///
+    /// @return The row that this call wrote, or an empty optional if it wrote nothing or erased the row.
+    /// @retval Errc::invalid_argument `change` modified the primary key. Erase the row and insert a new one instead.
+    /// @retval Errc::exists The modified row would violate a unique index. An enclosing transaction can still commit.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
+    template <class Change>
+    [[nodiscard]] Answer<std::optional<Row>> update_and_get(Argument<partition> first, Argument<sort>... rest,
+                                                            Change&& change, const PutOptions& options = {}) {
+        std::optional<Row> written;
+        KVILT_TRY(update(first, rest..., collections::copying_result(change, written), options));
+        return written;
     }
 
     /// Removes a row and its index entries. Erasing a row that does not exist is not an error.
@@ -254,6 +309,7 @@ public:
     [[nodiscard]] Result<void> erase(const Query<Source, Entry, Keys, named>& rows, const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
+        if constexpr (has_sequence) KVILT_TRY(catch_up_sequence());
         return this->abort_on_error(
             collections::QueryEraser<S>(*backend_, *collection_)
                 .erase(rows, options, indexes(), [this](const Row& row) { return key_of(row); }));
@@ -270,6 +326,7 @@ public:
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
+        if constexpr (has_sequence) KVILT_TRY(catch_up_sequence());
         return this->write(
             [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, options); });
     }
@@ -309,7 +366,7 @@ public:
     /// the number of rows. If it is interrupted by a crash, the next open() of a table type with indexes erases the
     /// remaining entries.
     ///
-    /// @param fields The names of the indexed fields, in order.
+    /// @param fields The names of the indexed fields or computed keys, in order.
     /// @return true if the index was dropped; false if there was no such index.
     /// @retval Errc::locked This process also has the table open with a different type or different indexes, or a
     ///     migration or index build is in progress.
@@ -421,11 +478,22 @@ public:
                                                      this->row_prefix(), named...);
     }
 
+    /// Returns the number of rows, like `query().count()`. This reads every row, so it takes linear time.
+    ///
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
+    ///     Errc::unavailable, Errc::gap.
+    [[nodiscard]] Answer<std::uint64_t> count() const { return query().count(); }
+
     /// Returns a Query that uses a secondary index: `orders.by<&Order::status>("open")`.
     ///
     /// The template arguments select the index by its leading fields, and `named` gives values for some or all of them,
     /// as in query(). Conditions added to the query apply to the next field of the index or, after the last one, to the
     /// primary key. With no values, `by<&Order::status>()` returns all rows sorted by status.
+    ///
+    /// For a multi-valued field (see Index), values and conditions apply to its elements. Rows in which that field is
+    /// empty are never returned.
     ///
     /// The query reads the index entries from one shard, and then fetches each row from the shard that owns it.
     template <auto... members, class... Named>
@@ -440,8 +508,11 @@ public:
             constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
             static_assert(sizeof...(Named) <= Index::size,
                           "kvilt: this query specifies more fields than the index has.");
+            constexpr bool repeats_rows = Index::multi_valued && sizeof...(Named) <= Index::list_position();
+            using Source = std::conditional_t<repeats_rows, collections::TableSource<S, all, Index, Row, Key>,
+                                              collections::TableSource<S, all, Index>>;
             return collections::make_query<Row, typename Index::template Members<partition, sort...>>(
-                collections::TableSource<S, all, Index>{backend_, at_, collection_, position},
+                Source{backend_, at_, collection_, position},
                 collection_ ? Bytes(indexes().prefix(position)) : this->row_prefix(), named...);
         }
     }
@@ -500,8 +571,8 @@ public:
 
     /// Reads the whole table and checks that the rows and indexes are consistent. Not available on a ring.
     ///
-    /// Every row must be stored under its own primary key and have an entry in each index, and no index may have extra
-    /// entries.
+    /// Every row must be stored under its own primary key and have its entries in each index, and no index may have
+    /// extra entries.
     ///
     /// @return The number of rows.
     /// @retval Errc::corruption The rows and the indexes disagree.
@@ -549,6 +620,11 @@ private:
                           collections::CommitsRows<collections::BackendOf<Store>>,
                       "kvilt: this store cannot write a row and its index entries atomically. Open the table without "
                       "indexes, or use a different store.");
+        static_assert(
+            !has_sequence || (collections::CommitsRows<collections::BackendOf<Store>> &&
+                              Store::template has<Capability::ordered_keys>),
+            "kvilt: AutoIncrement needs ordered keys and multi-key commits, and this store lacks one of them. "
+            "Use random ids instead, or a store that supports indexes.");
         using Entries = std::conditional_t<indexed, IndexSet, collections::NoIndexes>;
         KVILT_TRY_ASSIGN(program, Indexes::template declare<Row, Key>(name));
         KVILT_TRY_ASSIGN(opened,
@@ -571,6 +647,7 @@ private:
     // rejects all writes.
     WriteResult put_row(const Row& row, const PutOptions& options) {
         KVILT_TRY(this->check_write());
+        if constexpr (has_sequence) KVILT_TRY(check_has_id(row));
         const std::string key = key_of(row);
         return this->write([&](const Definition& current) -> WriteResult {
             if constexpr (collections::CommitsRows<Backend>)
@@ -587,6 +664,39 @@ private:
             else
                 return collections::put_value<S>(*backend_, *collection_, current, key, row, options);
         });
+    }
+
+    // Without this check, each put() of a row whose id was never set would silently replace the previous one.
+    Result<void> check_has_id(const Row& row) {
+        if (row.*partition != 0) return {};
+        return this->abort_on_error(Result<void>(
+            failure(Errc::invalid_argument, "put", "the row's id is 0: call insert() to assign it a new id")));
+    }
+
+    // On success, `row` has its new id. Otherwise it is unchanged, so that the call can be retried.
+    Result<bool> insert_row(const Definition& current, Row& row, const PutOptions& options) {
+        if (row.*partition != 0)
+            return failure(Errc::invalid_argument, "insert",
+                           "the row already has an id: set it to 0 to get a new one, or call put_if_absent()");
+        for (;;) {
+            KVILT_TRY_ASSIGN(id, indexes().sequence_in(*backend_, current).template next<Id>());
+            const auto create = [&](std::optional<Row>& old) {
+                if (old) return false;
+                old.emplace(row).*partition = id;
+                return true;
+            };
+            KVILT_TRY_ASSIGN(written, indexes().template change_row<true>(*backend_, current, *find_key(id), options,
+                                                                          false, create));
+            if (!written) continue; // another writer has taken the id
+            row.*partition = id;
+            return true;
+        }
+    }
+
+    // Must precede a range erase: see invariant 2 of IdSequence.
+    Result<void> catch_up_sequence() {
+        return this->write(
+            [&](const Definition& current) { return indexes().sequence_in(*backend_, current).catch_up(); });
     }
 
     WriteResult erase_row(const std::optional<std::string>& key, const EraseOptions& options) {
@@ -642,8 +752,8 @@ private:
 
 /// Adds the puts and erases of a Table to a Batch. Obtain one from `batch.in(table)`.
 ///
-/// The table must not have indexes; use transact() for tables that do. Errors and lifetimes work as they do for a map's
-/// BatchWriter.
+/// The table must not have indexes or AutoIncrement; use transact() for tables that do. Errors and lifetimes work as
+/// they do for a map's BatchWriter.
 template <class Row, auto partition, auto... sort, class... Rest>
 class BatchWriter<Table<Row, PrimaryKey<partition, sort...>, Rest...>> {
     using Target = Table<Row, PrimaryKey<partition, sort...>, Rest...>;
@@ -651,6 +761,8 @@ class BatchWriter<Table<Row, PrimaryKey<partition, sort...>, Rest...>> {
     using Argument = collections::KeyArgument<collections::TypeOf<member>>;
     static_assert(!Target::indexed, "kvilt: a batch cannot change a table with indexes, because it cannot read a row's "
                                     "old index entries. Use kvilt::transact().");
+    static_assert(!Target::has_sequence, "kvilt: a batch cannot change a table with AutoIncrement, because it cannot "
+                                         "read the sequence. Use kvilt::transact().");
 
 public:
     /// Creates a writer that adds to `batch` on behalf of `table`.

@@ -25,11 +25,13 @@ struct Item {
     std::uint16_t number = 0;
     std::optional<std::uint32_t> ticket{};
     std::string note{};
+    std::vector<int> marks{};
     bool operator==(const Item&) const = default;
 };
 using ItemKey = PrimaryKey<&Item::owner, &Item::name, &Item::number>;
 using Items = Table<Item, ItemKey>;
-using IndexedItems = Table<Item, ItemKey, Index<&Item::number, &Item::name>, UniqueIndex<&Item::ticket>>;
+using IndexedItems =
+    Table<Item, ItemKey, Index<&Item::number, &Item::name>, UniqueIndex<&Item::ticket>, Index<&Item::marks>>;
 using Key = std::tuple<std::string, std::string, std::uint16_t>;
 
 Key key_of(const Item& item) { return {item.owner, item.name, item.number}; }
@@ -61,8 +63,11 @@ private:
     static Item item(RandomNumbers& draw) {
         std::optional<std::uint32_t> ticket;
         if (!draw.one_in(4)) ticket = static_cast<std::uint32_t>(draw.below(1'000));
-        return {text(draw), text(draw), static_cast<std::uint16_t>(draw.below(4) * 255), ticket,
-                history::make_value(draw)};
+        std::vector<int> marks(draw.below(4));
+        for (int& mark : marks) mark = static_cast<int>(draw.below(8));
+        return {
+            text(draw), text(draw), static_cast<std::uint16_t>(draw.below(4) * 255), ticket, history::make_value(draw),
+            marks};
     }
 
     // Whether a unique index refuses the row.
@@ -76,7 +81,7 @@ private:
         if constexpr (ordered)
             if (draw.one_in(20)) return erase_many(draw);
         const Item row = item(draw);
-        const auto& [owner, name, number, ticket, note] = row;
+        const auto& [owner, name, number, ticket, note, marks] = row;
         const auto found = rows_.find(key_of(row));
         const auto present = found == rows_.end() ? std::nullopt : std::optional(found->second);
         const std::size_t kind = draw.below(8);
@@ -90,8 +95,9 @@ private:
             const auto change = [&](Item& old) {
                 old.note = note;
                 old.ticket = ticket;
+                old.marks = marks;
             };
-            REQUIRE(items_->update(owner, name, number, change).value() == present.has_value());
+            REQUIRE(items_->update_and_get(owner, name, number, change).value() == (present ? row : present));
             if (present) found->second = row;
         } else if (kind == 2) {
             REQUIRE(items_->take(owner, name, number).value() == present);
@@ -126,7 +132,7 @@ private:
             for (const Item& row : expected) rows_.erase(key_of(row));
         };
         const std::vector<Item> own = rows_where([&](const Item& row) { return row.owner == a.owner; });
-        switch (draw.below(indexed ? 7 : 5)) {
+        switch (draw.below(indexed ? 8 : 5)) {
         case 0:
             items_->clear().value();
             rows_.clear();
@@ -150,6 +156,13 @@ private:
                 erase(items_->template by<&Item::ticket>(a.ticket),
                       rows_where([&](const Item& row) { return row.ticket == a.ticket; }));
             break;
+        case 7:
+            if constexpr (indexed && collections::ordered<S>) {
+                auto rows = rows_marked(2, 5, false);
+                rows.resize(std::min<std::size_t>(rows.size(), 3));
+                erase(items_->template by<&Item::marks>().between(2, 5).limit(3), rows);
+            }
+            break;
         default:
             erase(items_->query(a.owner).between(a.name, b.name), rows_where([&](const Item& row) {
                       return row.owner == a.owner && row.name >= a.name && row.name <= b.name;
@@ -166,12 +179,29 @@ private:
         return rows;
     }
 
+    // The rows with a mark in [first, last], in the order of their first match.
+    std::vector<Item> rows_marked(int first, int last, bool reverse) const {
+        std::vector<Item> matches;
+        for (int mark = first; mark <= last; ++mark)
+            for (const auto& [key, row] : rows_)
+                if (std::ranges::count(row.marks, mark) != 0) matches.push_back(row);
+        if (reverse) std::reverse(matches.begin(), matches.end());
+        std::vector<Item> rows;
+        for (const Item& row : matches)
+            if (std::ranges::count(rows, row) == 0) rows.push_back(row);
+        return rows;
+    }
+
     // Asks in one go, and in pages of random size.
     template <class Query>
     void check(Query query, std::vector<Item> expected, RandomNumbers& draw) {
         const bool reverse = draw.one_in(2);
         if (reverse) std::reverse(expected.begin(), expected.end());
         if (reverse) query.reverse();
+        check_in_order(query, expected, draw);
+    }
+    template <class Query>
+    void check_in_order(const Query& query, const std::vector<Item>& expected, RandomNumbers& draw) {
         std::vector<Item> rows;
         for (const Item& row : query) rows.push_back(row);
         REQUIRE(rows == expected);
@@ -230,6 +260,8 @@ private:
         std::sort(rows.begin(), rows.end(),
                   [](const Item& x, const Item& y) { return std::tie(x.name, x.owner) < std::tie(y.name, y.owner); });
         check(items_->template by<&Item::number>(a.number).from(b.name), rows, draw);
+        const int mark = static_cast<int>(draw.below(8));
+        check(items_->template by<&Item::marks>(mark), rows_marked(mark, mark, false), draw);
         if constexpr (collections::ordered<S>) ask_everywhere(a, b, draw);
     }
 
@@ -247,6 +279,11 @@ private:
             return std::tie(x.number, x.name, x.owner) < std::tie(y.number, y.name, y.owner);
         });
         check(items_->template by<&Item::number>().between(0, b.number), rows, draw);
+        const int mark = static_cast<int>(draw.below(8));
+        auto marked = items_->template by<&Item::marks>().between(mark, mark + 3);
+        const bool reverse = draw.one_in(2);
+        if (reverse) marked.reverse();
+        check_in_order(marked, rows_marked(mark, mark + 3, reverse), draw);
     }
 
     void compare() {

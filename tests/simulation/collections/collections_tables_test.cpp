@@ -18,10 +18,11 @@ struct Order {
     std::uint8_t id = 0;
     std::uint32_t bill = 0;
     std::string status{};
+    std::vector<std::uint32_t> items{};
 };
 using Key = PrimaryKey<&Order::user, &Order::id>;
 using Orders = Table<Order, Key, kvilt::Index<&Order::status>>;
-using Bills = Table<Order, Key, UniqueIndex<&Order::bill>, kvilt::Index<&Order::status>>;
+using Bills = Table<Order, Key, UniqueIndex<&Order::bill>, kvilt::Index<&Order::status>, kvilt::Index<&Order::items>>;
 
 template <class S>
 class Workload {
@@ -53,7 +54,7 @@ private:
             } else if (bill % 4 == 3) {
                 orders.erase(user, id).value();
             } else {
-                orders.put({user, id, bill, bill % 2 == 0 ? "open" : "paid"}).value();
+                orders.put({user, id, bill, bill % 2 == 0 ? "open" : "paid", {bill % 7, bill % 2}}).value();
             }
             crashes.point(world, "after a change");
         }
@@ -82,7 +83,43 @@ private:
     typename S::Options options_;
 };
 
+struct Receipt {
+    std::uint32_t id = 0;
+};
+using Receipts = Table<Receipt, PrimaryKey<&Receipt::id>, AutoIncrement>;
+
+// Erases each row soon after inserting it, so that only the sequence remembers its id.
+template <class S>
+std::string reuses_ids(const typename S::Options& options) {
+    std::uint32_t acknowledged = 0;
+    std::uint32_t synced = 0;
+    const auto check = [&](const sim::CrashState& crash) -> std::string {
+        const auto world = crash.world();
+        auto store = S::open("store", options, world->environment());
+        if (!store) return store.error().message();
+        const std::uint32_t id = Receipts::open(*store, "receipts").value().insert({}).value();
+        return id > (crash.power_lost ? synced : acknowledged) ? "" : "id " + std::to_string(id) + " was reused";
+    };
+    return crash_during<S>(options, check, [&](S& store, sim::CrashTester& crashes, MemoryWorld& world) {
+        crashes.watch(world);
+        auto receipts = Receipts::open(store, "receipts").value();
+        for (int n = 0; n < 40; ++n) {
+            acknowledged = receipts.insert({}, {.sync = n % 3 == 0}).value();
+            if (n % 3 == 0) synced = acknowledged;
+            (n % 5 == 4 ? receipts.clear() : receipts.erase(acknowledged)).value();
+            crashes.point(world, "after an erase");
+        }
+    });
+}
+
 } // namespace
+
+TEST_CASE("a crash never causes a durable id to be assigned again") {
+    CHECK(reuses_ids<Tree>({.memtable = {.entries_max = 40},
+                            .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}}) == "");
+    CHECK(reuses_ids<HashedLogs>(
+              {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB}, .partition = {.shards = 3}}) == "");
+}
 
 TEST_CASE("a crash never separates a row from its index entries in an LSM tree") {
     CHECK(Workload<Tree>(

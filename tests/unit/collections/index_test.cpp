@@ -126,7 +126,7 @@ TEST_CASE("a row gets its unique index entry while another thread writes and era
     declaration.indexes = listed.indexes;
     const auto table =
         collections::open_collection<Order, collections::NoIndexes>(store, std::move(declaration), false).value();
-    const collections::IndexSet<Order, Unique> indexes(*table);
+    const collections::IndexSet<Order, false, Unique> indexes(*table);
     std::string key = indexes.rows();
     collections::append_row_key<std::string, std::int64_t>(key, order.user, order.id);
     const std::string entry = Unique::entry_of(order, indexes.prefix(0), Bytes(key).substr(indexes.rows().size())).key;

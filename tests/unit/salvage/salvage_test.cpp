@@ -175,7 +175,9 @@ struct Account {
     std::int32_t id = 0;
     std::string owner{};
 };
-using Accounts = Table<Account, PrimaryKey<&Account::id>, kvilt::Index<&Account::owner>>;
+std::vector<int> digits_of_id(const Account& account) { return {account.id / 10, account.id % 10}; }
+using Accounts = Table<Account, PrimaryKey<&Account::id>, kvilt::Index<&Account::owner>,
+                       kvilt::Index<kvilt::computed<"digits", 1, digits_of_id>>>;
 
 } // namespace
 

@@ -29,6 +29,15 @@ inline Result<void> check_not_outdated(const CatalogueEntry& entry, const std::s
     return {};
 }
 
+// Whether `field` of a row is a wider version of `member` of an index.
+inline bool outgrows(const typed::SchemaPart& field, const typed::SchemaPart& member) {
+    const IndexedName name(member.name);
+    if (name.is_computed || name.field != field.name) return false;
+    if (name.is_multi_valued && field.type->parts.size() != 1) return false;
+    const std::string_view type = name.is_multi_valued ? field.type->parts[0].text : field.text;
+    return type != member.text && fit_of(member.text, type) == Fit::lossless;
+}
+
 // Disables the indexes whose field has been widened, because their keys cannot represent the new values.
 inline void disable_outgrown_indexes(CatalogueEntry& entry, const Declaration& program) {
     if (entry.indexes.empty()) return;
@@ -41,9 +50,7 @@ inline void disable_outgrown_indexes(CatalogueEntry& entry, const Declaration& p
         if (!row || !members) continue;
         for (const typed::SchemaPart& member : members->root().type->parts)
             for (const typed::SchemaPart& field : row->root().type->parts)
-                if (field.name == member.name && field.text != member.text &&
-                    fit_of(member.text, field.text) == Fit::lossless)
-                    index.state = IndexState::disabled;
+                if (outgrows(field, member)) index.state = IndexState::disabled;
     }
 }
 

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/front/snapshot.hpp>
 
 #include <algorithm>
@@ -127,6 +128,55 @@ private:
     std::size_t ahead_ = rows_min;
     std::vector<Found> found_{};
     std::size_t at_ = 0;
+    Result<void> status_{};
+};
+
+// A detail::Cursor over a multi-valued index that stops only at each row's first entry in the direction of travel. It
+// recomputes the row's entries instead of remembering the rows it has seen, so it needs no memory, and a query that
+// resumes from a page token skips the rows of earlier pages. `Key` is the table's PrimaryKey.
+template <class Cursor, class Row, class Key, class Index>
+class DistinctCursor {
+public:
+    // `cursor` yields rows of the program's type, and must keep `table` alive. `position` is the position of Index in
+    // the table. `whole` is the query's range, including any earlier pages.
+    DistinctCursor(Cursor cursor, const Collection& table, std::size_t position, Range whole)
+        : cursor_(std::move(cursor)), table_(&table), prefix_(&table.index_prefixes()[position]),
+          whole_(std::move(whole)) {
+        static_assert(detail::Cursor<DistinctCursor>);
+    }
+
+    void seek(Bytes key) { cursor_.seek(key); }
+    bool next() { return step(detail::Direction::forward); }
+    bool prev() { return step(detail::Direction::backward); }
+    Bytes key() const noexcept { return cursor_.key(); }
+    Bytes value() const noexcept { return cursor_.value(); }
+    Result<void> status() const { return status_ ? cursor_.status() : status_; }
+
+private:
+    bool step(detail::Direction direction) {
+        while (status_ && detail::step(cursor_, direction)) {
+            Result<Row> row = decode_value<Row>(cursor_.value());
+            if (!row)
+                status_ = std::unexpected(std::move(row).error());
+            else if (!has_matched_before(*row, direction))
+                return true;
+        }
+        return false;
+    }
+
+    bool has_matched_before(const Row& row, detail::Direction direction) const {
+        const std::string row_key = Key::key_of(table_->rows(), row);
+        for (const IndexEntry& entry : Index::entries_of(row, *prefix_, Bytes(row_key).substr(table_->rows().size())))
+            if (whole_.contains(entry.key) &&
+                (direction == detail::Direction::forward ? entry.key < key() : entry.key > key()))
+                return true;
+        return false;
+    }
+
+    Cursor cursor_;
+    const Collection* table_;
+    const std::string* prefix_;
+    Range whole_;
     Result<void> status_{};
 };
 

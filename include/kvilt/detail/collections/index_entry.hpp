@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/collections/collection.hpp>
 
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -34,8 +35,34 @@ struct IndexEntry {
     }
 };
 
-// Returns a stored row's entry in each of table.unknown_indexes, in the same order.
-KVILT_DECL Result<std::vector<IndexEntry>> unknown_entries_of(const Definition& table, Bytes row, Bytes row_key);
+KVILT_DECL std::vector<IndexEntry> only_entry(IndexEntry&& entry);
+
+// Sorts one row's entries by key and removes duplicates.
+KVILT_DECL void sort_entries(std::vector<IndexEntry>& entries);
+
+// The arguments for calls of RowCommit::change_entry(). The special member functions are out of line, so that a
+// translation unit that writes to a table does not instantiate the container.
+struct EntryChanges {
+    struct Change {
+        const CatalogueIndex* index;
+        IndexEntry before;
+        IndexEntry after;
+    };
+
+    KVILT_DECL EntryChanges() noexcept;
+    KVILT_DECL ~EntryChanges();
+
+    // Pairs up a row's old and new entries in one index. Both lists must be sorted. Unchanged entries are included,
+    // because they must be rewritten if the row's deadline moves.
+    KVILT_DECL void add(const CatalogueIndex& index, const std::vector<IndexEntry>& before,
+                        const std::vector<IndexEntry>& after);
+
+    // Calls add() for each of table.unknown_indexes. `before` and `after` are stored rows.
+    KVILT_DECL Result<void> add_unknown(const Definition& table, std::optional<Bytes> before,
+                                        std::optional<Bytes> after, Bytes row_key);
+
+    std::vector<Change> list;
+};
 
 } // namespace kvilt::collections
 

@@ -5,6 +5,7 @@
 #include <kvilt/collections/secondary_index.hpp>
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
+#include <kvilt/detail/collections/id_sequence.hpp>
 #include <kvilt/detail/collections/index_cursor.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
@@ -27,7 +28,7 @@ namespace kvilt::collections {
 //
 // Invariants:
 //   1. A row and its entries change in one atomic commit, so in any snapshot each row has exactly one entry in each
-//      readable index, and each entry has a row.
+//      readable index (or one for each distinct element, if the index is multi-valued), and each entry has a row.
 //   2. The commit succeeds only if the row is unchanged since it was read. Otherwise the write starts over.
 //   3. The commit also requires each unique key that it claims to be still free, or already owned by this row. Two
 //      concurrent writers therefore cannot both claim one key.
@@ -35,13 +36,18 @@ namespace kvilt::collections {
 //      only other programs declare. The fence rejects a write that was prepared for an older set of indexes.
 //   5. A row and its entries have the same TTL deadline, so they expire together.
 //
+// If `has_sequence` is set, the same commit also maintains the table's IdSequence.
+//
 // Thread-safe. The Table keeps the Collection alive.
-template <class Row, class... Indexes>
+template <class Row, bool has_sequence, class... Indexes>
 class IndexSet {
+    static constexpr bool multi_valued = (Indexes::multi_valued || ...);
+
 public:
     static constexpr std::size_t count = sizeof...(Indexes);
     using RowType = Row;
-    using Entries = std::array<IndexEntry, count>;
+    // A row's entries in each index. Only tables with a multi-valued index pay for the vectors.
+    using Entries = std::array<std::conditional_t<multi_valued, std::vector<IndexEntry>, IndexEntry>, count>;
 
     // `table` must declare exactly `Indexes`, in the same order.
     explicit IndexSet(const Collection& table) noexcept : table_(&table) {}
@@ -50,14 +56,16 @@ public:
     const std::string& rows() const noexcept { return table_->rows(); }
     const std::string& prefix(std::size_t index) const noexcept { return table_->index_prefixes()[index]; }
 
-    // Whether writes must maintain index entries, including those of indexes that only other programs declare.
+    // Whether writes must maintain index entries, including those of indexes that only other programs declare, or a
+    // sequence.
     static bool has_entries(const Definition& current) noexcept {
-        return count != 0 || !current.unknown_indexes.empty();
+        return count != 0 || has_sequence || !current.unknown_indexes.empty();
     }
 
     // Like change_value(), but also updates the index entries. Starts over if another writer changes the row or claims
     // one of its unique keys. If `options` sets no TTL, `keeps_deadline` decides whether the row keeps its deadline.
-    template <class Backend, class Options, class Change>
+    // With `needs_new_id`, returns false if the sequence has already reached the row's id.
+    template <bool needs_new_id = false, class Backend, class Options, class Change>
     Result<bool> change_row(Backend& backend, const Definition& current, const std::string& key, const Options& options,
                             bool keeps_deadline, Change& change) const {
         for (;;) {
@@ -81,28 +89,52 @@ public:
                 commit.put(key, encoded);
             else
                 commit.erase(key);
+            EntryChanges changes;
             for (std::size_t n = 0; n < count; ++n)
-                KVILT_TRY(commit.change_entry(current.entry, table_->indexes()[n], before[n], after[n]));
-            KVILT_TRY_ASSIGN(unknown_before, unknown_entries(current, stored, key));
-            KVILT_TRY_ASSIGN(unknown_after,
-                             unknown_entries(current, row ? std::optional<Bytes>(encoded) : std::nullopt, key));
-            for (std::size_t n = 0; n < unknown_after.size(); ++n)
-                KVILT_TRY(commit.change_entry(current.entry, current.unknown_indexes[n].index, unknown_before[n],
-                                              unknown_after[n]));
+                if constexpr (multi_valued)
+                    changes.add(table_->indexes()[n], before[n], after[n]);
+                else
+                    KVILT_TRY(commit.change_entry(current.entry, table_->indexes()[n], before[n], after[n]));
+            KVILT_TRY(changes.add_unknown(current, stored, row ? std::optional<Bytes>(encoded) : std::nullopt,
+                                          Bytes(key).substr(rows().size())));
+            for (const EntryChanges::Change& one : changes.list)
+                KVILT_TRY(commit.change_entry(current.entry, *one.index, one.before, one.after));
+            [[maybe_unused]] auto sequence = sequence_in(backend, current);
+            if constexpr (has_sequence)
+                if (!present || !row || commit.moves_deadline()) {
+                    KVILT_TRY_ASSIGN(raised, sequence.raise(commit, key));
+                    if (needs_new_id && !raised) return false;
+                }
             KVILT_TRY_ASSIGN(written, commit.commit({.sync = options.sync}));
             if (written) return true;
         }
     }
 
-    Entries entries_of_row(const Row& row, Bytes key) const {
-        return entries_of(row, key, std::index_sequence_for<Indexes...>());
+    template <class Backend>
+    auto sequence_in([[maybe_unused]] Backend& backend, [[maybe_unused]] const Definition& current) const {
+        if constexpr (has_sequence)
+            return IdSequence<Backend>(backend, *table_, current);
+        else
+            return nullptr;
+    }
+
+    // Returns a single range of the row's entries in all indexes.
+    auto entries_of_row(const Row& row, Bytes key) const {
+        if constexpr (multi_valued) {
+            std::vector<IndexEntry> all;
+            for (std::vector<IndexEntry>& list : entries_of(row, key, std::index_sequence_for<Indexes...>()))
+                for (IndexEntry& entry : list) all.push_back(std::move(entry));
+            return all;
+        } else {
+            return entries_of(row, key, std::index_sequence_for<Indexes...>());
+        }
     }
 
     // Implements RowWork::EntriesOf.
     static Result<void> entries_of_encoded(Bytes encoded, Bytes row_key, const std::string* prefixes,
-                                           IndexEntry* entries) {
+                                           std::vector<IndexEntry>* entries) {
         KVILT_TRY_ASSIGN(row, decode_value<Row>(encoded));
-        ((*entries++ = Indexes::entry_of(row, *prefixes++, row_key)), ...);
+        ((*entries++ = Indexes::entries_of(row, *prefixes++, row_key)), ...);
         return {};
     }
 
@@ -128,7 +160,7 @@ public:
 
     // Whether a query over `selected`, a range of row keys or index keys, would return this row.
     bool leads_to(const Range& selected, const Row& row, Bytes key) const {
-        const Entries entries = entries_of(row, key);
+        const auto entries = entries_of_row(row, key);
         return selected.contains(key) || std::any_of(entries.begin(), entries.end(), [&](const IndexEntry& entry) {
                    return selected.contains(entry.key);
                });
@@ -139,11 +171,13 @@ public:
     template <class Backend, class Pinned, class KeyOf>
     Result<std::uint64_t> verify(const Backend& backend, const Pinned& pinned, KeyOf key_of) const {
         std::uint64_t row_count = 0;
+        std::uint64_t expected = 0;
         const auto check_row = [&](Bytes key, Bytes value) -> Result<void> {
             ++row_count;
             KVILT_TRY_ASSIGN(row, decode_row<Row>(*table_, value));
             if (key != key_of(row)) return disagreement("a row is stored under the wrong key");
-            for (const IndexEntry& entry : entries_of(row, key)) {
+            for (const IndexEntry& entry : entries_of_row(row, key)) {
+                ++expected;
                 bool same = false;
                 KVILT_TRY(detail::view_value(backend, entry.key, pinned.at(),
                                              [&](Bytes found) { same = found == entry.value; }));
@@ -152,31 +186,27 @@ public:
             return {};
         };
         KVILT_TRY(for_each_entry(backend, rows(), pinned, check_row));
-        for (const std::string& first : table_->index_prefixes()) {
-            std::uint64_t entries = 0;
+        std::uint64_t entries = 0;
+        for (const std::string& first : table_->index_prefixes())
             KVILT_TRY(for_each_entry(backend, first, pinned, [&](Bytes, Bytes) {
                 ++entries;
                 return Result<void>();
             }));
-            if (entries != row_count) return disagreement("an index has an entry that points to no row");
-        }
+        if (entries != expected) return disagreement("an index has an entry that points to no row");
         return row_count;
     }
 
 private:
     // Returns the row's index entries, or empty entries if there is no row.
     Entries entries_of(const std::optional<Row>& row, Bytes key) const {
-        return row ? entries_of_row(*row, key) : Entries();
+        return row ? entries_of(*row, key, std::index_sequence_for<Indexes...>()) : Entries();
     }
     template <std::size_t... n>
     Entries entries_of(const Row& row, [[maybe_unused]] Bytes key, std::index_sequence<n...>) const {
-        return {Indexes::entry_of(row, prefix(n), key.substr(rows().size()))...};
-    }
-
-    Result<std::vector<IndexEntry>> unknown_entries(const Definition& current, std::optional<Bytes> row,
-                                                    Bytes key) const {
-        if (!row || current.unknown_indexes.empty()) return std::vector<IndexEntry>(current.unknown_indexes.size());
-        return unknown_entries_of(current, *row, key.substr(rows().size()));
+        if constexpr (multi_valued)
+            return {Indexes::entries_of(row, prefix(n), key.substr(rows().size()))...};
+        else
+            return {Indexes::entry_of(row, prefix(n), key.substr(rows().size()))...};
     }
 
     template <class Backend, class Pinned, class Visitor>

@@ -52,7 +52,7 @@ struct MapSource {
     std::shared_ptr<const Collection> collection;
 
     Result<void> check() const { return backend.check(); }
-    auto scan(Bytes, Range rows) const { return scan_map<S>(*backend, at, collection, std::move(rows)); }
+    auto scan(Bytes, Range rows, const Range&) const { return scan_map<S>(*backend, at, collection, std::move(rows)); }
     auto stored_cursor(Bytes, Range rows) const { return scan_stored<S>(*backend, at, std::move(rows)); }
     std::string stored_key(Bytes cursor_key) const { return collection->rows() + std::string(cursor_key); }
 };

@@ -56,6 +56,7 @@ public:
         const DeadlineStamp stamp(next_deadline_);
         batch_.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}});
     }
+    void put_without_deadline(Bytes key, Bytes value) { batch_.add({.key = key, .cell = {.value = value}}); }
     void erase(Bytes key) { batch_.add({.key = key, .cell = {.kind = Kind::tombstone}}); }
     // Makes the commit conditional on `key` having this value, or being absent.
     void expect(Bytes key, std::optional<Bytes> value) { expected_.push_back({key, value}); }

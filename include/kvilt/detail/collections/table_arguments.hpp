@@ -1,4 +1,4 @@
-// Splits the template arguments that follow a Table's key into its indexes and its store type.
+// Splits the template arguments that follow a Table's key into its indexes, its sequence and its store type.
 #pragma once
 
 #include <kvilt/collections/secondary_index.hpp>
@@ -24,16 +24,19 @@ inline constexpr bool is_index<Index<members...>> = true;
 template <auto... members>
 inline constexpr bool is_index<UniqueIndex<members...>> = true;
 
-template <class... Indexes>
+template <bool auto_increment, class... Indexes>
 struct IndexList {
+    static constexpr bool has_sequence = auto_increment;
     static constexpr std::size_t size = sizeof...(Indexes);
     template <std::size_t position>
     using At = std::tuple_element_t<position, std::tuple<Indexes...>>;
     template <class Row>
-    using SetOf = IndexSet<Row, Indexes...>;
+    using SetOf = IndexSet<Row, auto_increment, Indexes...>;
+    template <class Row, class Key, class... Store>
+    using TableWith = std::conditional_t<auto_increment, Table<Row, Key, AutoIncrement, Indexes..., Store...>,
+                                         Table<Row, Key, Indexes..., Store...>>;
     template <class Row, class Key, class S>
-    using TableOf =
-        std::conditional_t<std::is_same_v<S, Database>, Table<Row, Key, Indexes...>, Table<Row, Key, Indexes..., S>>;
+    using TableOf = std::conditional_t<std::is_same_v<S, Database>, TableWith<Row, Key>, TableWith<Row, Key, S>>;
 
     // Returns the position of the first index that starts with these fields, or `size` if there is none.
     template <auto... members>
@@ -74,12 +77,16 @@ struct SplitArguments<Found, Last, Rest...> {
     using Indexes = Found;
     using Store = Last;
 };
-template <class... Found, class Next, class... Rest>
+template <bool auto_increment, class... Found, class Next, class... Rest>
     requires is_index<Next>
-struct SplitArguments<IndexList<Found...>, Next, Rest...> : SplitArguments<IndexList<Found..., Next>, Rest...> {};
+struct SplitArguments<IndexList<auto_increment, Found...>, Next, Rest...>
+    : SplitArguments<IndexList<auto_increment, Found..., Next>, Rest...> {};
+template <bool auto_increment, class... Found, class... Rest>
+struct SplitArguments<IndexList<auto_increment, Found...>, AutoIncrement, Rest...>
+    : SplitArguments<IndexList<true, Found...>, Rest...> {};
 
 template <class... Rest>
-using TableArguments = SplitArguments<IndexList<>, Rest...>;
+using TableArguments = SplitArguments<IndexList<false>, Rest...>;
 
 } // namespace collections
 

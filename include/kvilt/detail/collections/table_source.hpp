@@ -28,7 +28,8 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
 }
 
 // Reads one shard, or `all` shards if the query does not specify a partition. `Index` is void for a primary key query.
-template <class S, bool all, class Index = void>
+// `Row` and `Key` are void unless a row can match the query through several entries.
+template <class S, bool all, class Index = void, class Row = void, class Key = void>
 struct TableSource {
     using Store = S;
     static constexpr bool is_map = false;
@@ -51,7 +52,17 @@ struct TableSource {
     auto stored_cursor(Bytes placed, Range range) const {
         return scan_placed<all>(*backend, placed, std::move(range), at.at());
     }
-    auto scan(Bytes placed, Range range) const {
+    // `whole` is the query's range, of which `range` is the part that remains to be read.
+    auto scan(Bytes placed, Range range, [[maybe_unused]] const Range& whole) const {
+        if constexpr (std::is_void_v<Row>) {
+            return scan_entries(placed, std::move(range));
+        } else {
+            using Entries = decltype(scan_entries(placed, {}));
+            return DistinctCursor<Entries, Row, Key, Index>(scan_entries(placed, std::move(range)), *collection,
+                                                            position, whole);
+        }
+    }
+    auto scan_entries(Bytes placed, Range&& range) const {
         if constexpr (std::is_void_v<Index>)
             return UpgradingCursor(stored_cursor(placed, std::move(range)), collection);
         else

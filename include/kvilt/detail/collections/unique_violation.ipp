@@ -38,7 +38,7 @@ KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table, 
     std::string members;
     if (const auto shape = typed::SchemaTree::parse(index.members))
         for (const typed::SchemaPart& member : shape->root().type->parts)
-            members.append(members.empty() ? "" : ", ").append(member.name);
+            members.append(members.empty() ? "" : ", ").append(IndexedName(member.name).field);
 
     std::string key;
     bool has_text = true;

@@ -42,8 +42,21 @@ enum class IndexState : std::uint8_t {
     disabled // a field was widened beyond the index's type; no longer maintained
 };
 
+// The name of a field in CatalogueIndex::members. A computed key is followed by its version, as in "words@2", and a
+// multi-valued field or key by "[]". No row has a field with such a name, so kvilt 0.13 and earlier refuse to write to
+// the table instead of corrupting the index.
+struct IndexedName {
+    explicit IndexedName(std::string_view name) noexcept
+        : field(name.substr(0, name.find_first_of("@["))), is_computed(name.contains('@')),
+          is_multi_valued(name.ends_with("[]")) {}
+
+    std::string_view field;
+    bool is_computed;
+    bool is_multi_valued;
+};
+
 struct CatalogueIndex {
-    std::string members{}; // the schema of a struct made of the indexed fields
+    std::string members{}; // the schema of a struct made of the indexed fields: see IndexedName
     bool unique = false;
     std::uint64_t number = 0;
     IndexState state = IndexState::building;
@@ -121,10 +134,14 @@ KVILT_DECL std::uint64_t derive_number(const CatalogueEntry& entry, std::string_
 inline constexpr Bytes entry_key_prefix("\xffkvilt:m\0\xf8\0e", 12);
 inline constexpr Bytes page_key_prefix("\xffkvilt:m\0\xf8\0p", 12);
 inline constexpr Bytes replica_key_prefix("\xffkvilt:m\0\xf8\0r", 12);
+inline constexpr Bytes sequence_key_prefix("\xffkvilt:m\0\xf8\0s", 12);
 inline constexpr Bytes ring_entry_key_prefix("\xffkvilt:m\0\0", 10);
 
 // All catalogue keys are partitioned like the root, so they share one shard. Checkpoints copy that shard last.
 KVILT_DECL std::string catalogue_key(Bytes prefix, std::string_view name);
+
+// Returns the key of a table's id sequence. It contains the table's number, so a rename does not affect it.
+KVILT_DECL std::string sequence_key(std::uint64_t number);
 
 KVILT_DECL bool is_catalogue_key(Bytes key) noexcept;
 

@@ -61,9 +61,14 @@ KVILT_DECL std::string catalogue_key(Bytes prefix, std::string_view name) {
     return key;
 }
 
+KVILT_DECL std::string sequence_key(std::uint64_t number) {
+    return catalogue_key(sequence_key_prefix, row_prefix(number, {}));
+}
+
 KVILT_DECL bool is_catalogue_key(Bytes key) noexcept {
     return key == map_catalogue_key || key.starts_with(entry_key_prefix) || key.starts_with(page_key_prefix) ||
-           key.starts_with(replica_key_prefix) || key.starts_with(ring_entry_key_prefix);
+           key.starts_with(replica_key_prefix) || key.starts_with(sequence_key_prefix) ||
+           key.starts_with(ring_entry_key_prefix);
 }
 
 } // namespace kvilt::collections

@@ -3,13 +3,14 @@
 #pragma once
 
 #include <kvilt/detail/collections/index_entry.hpp>
-#include <kvilt/detail/collections/schema/key_fields.hpp>
+#include <kvilt/detail/collections/schema/indexed_field.hpp>
 
 #include <optional>
 #include <string>
 #include <tuple>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace kvilt::collections {
 
@@ -29,16 +30,28 @@ constexpr bool is_empty(const std::optional<T>& member) noexcept {
 template <bool is_unique, auto... members>
 struct IndexOn {
     static_assert(sizeof...(members) > 0, "kvilt: an index needs at least one field, as in Index<&Order::status>.");
-    static_assert((typed::PartOfKey<TypeOf<members>> && ...),
+    static_assert((typed::PartOfKey<IndexedTypeOf<members>> && ...),
                   "kvilt: a field of this index has a type that cannot be used in a key. Use integers, floats, "
                   "strings, enums or times, or an optional, vector, array, pair, tuple or plain struct of them.");
+    static_assert((0 + ... + int{is_multi_valued<members>}) <= 1,
+                  "kvilt: an index can have only one vector or set. To index one as a whole, return it in a std::tuple "
+                  "from a kvilt::computed key.");
     static constexpr bool unique = is_unique;
     static constexpr std::size_t size = sizeof...(members);
+    static constexpr bool multi_valued = (is_multi_valued<members> || ...);
+
+    // The position of the multi-valued field, or `size` if there is none.
+    static consteval std::size_t list_position() {
+        constexpr bool is_list[] = {is_multi_valued<members>..., true};
+        std::size_t position = 0;
+        while (!is_list[position]) ++position;
+        return position;
+    }
 
     // The field types that determine the order of the entries, for a table with this primary key.
     template <auto... primary>
-    using Members = std::conditional_t<is_unique, std::tuple<TypeOf<members>...>,
-                                       std::tuple<TypeOf<members>..., TypeOf<primary>...>>;
+    using Members = std::conditional_t<is_unique, std::tuple<IndexedTypeOf<members>...>,
+                                       std::tuple<IndexedTypeOf<members>..., TypeOf<primary>...>>;
 
     // Whether `wanted` is a prefix of the index's fields.
     template <auto... wanted>
@@ -62,20 +75,29 @@ struct IndexOn {
     // Appends the names and types of the fields. Returns false if one of them is not stored with the row.
     template <class Row>
     static bool append_shape(std::string& to) {
-        return append_members_shape<Row, members...>(to);
+        static_assert((IndexedField<members>::template belongs_to<Row> && ...),
+                      "kvilt: the fields of an index must be members of the row type, as in Index<&Order::status>, or "
+                      "be computed from a const reference to the row.");
+        to += '{';
+        const bool stored = (IndexedField<members>::template append_shape<Row>(to) && ...);
+        to += '}';
+        return stored;
     }
 
-    // Returns a row's index entry. `prefix` is the index's key prefix, and `row_key` excludes the table prefix. Entry
+    // Returns a row's only entry. `prefix` is the index's key prefix, and `row_key` excludes the table prefix. Entry
     // keys are built like row keys, so entries with the same first field land in the same shard.
     template <class Row>
     static IndexEntry entry_of(const Row& row, const std::string& prefix, Bytes row_key) {
-        static_assert(members_of<Row, members...>,
-                      "kvilt: the fields of an index must be members of the row type, as in Index<&Order::status>.");
-        IndexEntry entry{prefix};
-        std::size_t placed = 0;
-        ((typed::append_key_part(entry.key, row.*members), placed = placed == 0 ? entry.key.size() : placed), ...);
-        entry.finish(row_key, placed, is_unique, (is_empty(row.*members) || ...));
-        return entry;
+        return entry_from(prefix, row_key, IndexedField<members>::of(row)...);
+    }
+
+    // Like entry_of(), but also works for a multi-valued index. The entries are sorted and distinct.
+    template <class Row>
+    static std::vector<IndexEntry> entries_of(const Row& row, const std::string& prefix, Bytes row_key) {
+        if constexpr (multi_valued)
+            return entries_from(prefix, row_key, IndexedField<members>::of(row)...);
+        else
+            return only_entry(entry_of(row, prefix, row_key));
     }
 
     // Appends the key of the row that an entry points to, without the table prefix. Returns false for a corrupt entry.
@@ -88,6 +110,33 @@ struct IndexOn {
             to.append(key.substr(from, key.size() - 2 - from)).append(value.substr(2));
         }
         return true;
+    }
+
+private:
+    template <class... Parts>
+    static IndexEntry entry_from(const std::string& prefix, Bytes row_key, const Parts&... parts) {
+        IndexEntry entry{prefix};
+        std::size_t placed = 0;
+        ((typed::append_key_part(entry.key, parts), placed = placed == 0 ? entry.key.size() : placed), ...);
+        entry.finish(row_key, placed, is_unique, (is_empty(parts) || ...));
+        return entry;
+    }
+
+    template <class... Values>
+    static std::vector<IndexEntry> entries_from(const std::string& prefix, Bytes row_key, const Values&... values) {
+        std::vector<IndexEntry> entries;
+        for (const auto& element : std::get<list_position()>(std::tie(values...)))
+            entries.push_back(entry_from(prefix, row_key, value_or_element(values, element)...));
+        sort_entries(entries);
+        return entries;
+    }
+
+    template <class Value, class Element>
+    static const auto& value_or_element(const Value& value, const Element& element) noexcept {
+        if constexpr (MultiValued<Value>)
+            return element;
+        else
+            return value;
     }
 };
 

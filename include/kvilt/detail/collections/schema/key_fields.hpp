@@ -59,8 +59,9 @@ bool append_row_key(std::string& to, const KeyArgument<Partition>& partition, co
 }
 
 // Appends a field's name and type in the syntax of a struct schema. Returns false if the field is not stored.
-template <class Row, auto member>
-bool append_member_shape(std::string& to) {
+// A multi-valued index passes the type of the field's elements, and a suffix for its name.
+template <class Row, auto member, class Type = TypeOf<member>>
+bool append_member_shape(std::string& to, const char* suffix = "") {
     constexpr auto names = typed::with_members<Row>([](auto... members) { return std::array{members.name...}; });
     const Row row{};
     const auto address = [](const auto& object) { return static_cast<const void*>(std::addressof(object)); };
@@ -71,7 +72,7 @@ bool append_member_shape(std::string& to) {
         ++count;
     });
     if (found == names.size()) return false;
-    to.append(names[found]).append(":").append(typed::key_shape_of<TypeOf<member>>()).append(",");
+    to.append(names[found]).append(suffix).append(":").append(typed::key_shape_of<Type>()).append(",");
     return true;
 }
 

@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace kvilt::collections {
 
@@ -15,9 +16,10 @@ struct IndexEntry;
 // The upgrade steps that visit rows, implemented in rewrite_rows.hpp. A step is null if the store does not support it,
 // or if the program can never need it and so should not pay for its code.
 struct RowWork {
-    // Sets entries[n] to the row's entry in the program's index n, whose key prefix is prefixes[n]. `row` is encoded by
-    // ValueCodec, and `row_key` excludes the table prefix.
-    using EntriesOf = Result<void> (*)(Bytes row, Bytes row_key, const std::string* prefixes, IndexEntry* entries);
+    // Sets entries[n] to the row's entries in the program's index n, whose key prefix is prefixes[n]. `row` is encoded
+    // by ValueCodec, and `row_key` excludes the table prefix.
+    using EntriesOf = Result<void> (*)(Bytes row, Bytes row_key, const std::string* prefixes,
+                                       std::vector<IndexEntry>* entries);
 
     detail::AnyBackend* backend = nullptr;
     EntriesOf entries_of = nullptr;

@@ -77,12 +77,35 @@ KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& 
     return {};
 }
 
+// Whether the declared index `own` takes the place of `stored`. That is the case if `stored` has another version of the
+// same computed key, or if it indexes as a whole (as kvilt 0.13 did) the vector whose elements `own` indexes.
+inline bool replaces(const CatalogueIndex& own, const CatalogueIndex& stored) {
+    const auto newer = typed::SchemaTree::parse(own.members);
+    const auto older = typed::SchemaTree::parse(stored.members);
+    if (!newer || !older || newer->root().type->parts.size() != older->root().type->parts.size()) return false;
+    bool found = false;
+    for (std::size_t n = 0; n < newer->root().type->parts.size(); ++n) {
+        const IndexedName now(newer->root().type->parts[n].name);
+        const IndexedName then(older->root().type->parts[n].name);
+        if (now.field != then.field || now.is_computed != then.is_computed) return false;
+        found |= now.is_computed || (now.is_multi_valued && !then.is_multi_valued && own.unique == stored.unique);
+    }
+    return found;
+}
+
 // Step 3 of an upgrade: see Opener.
-inline void publish_upgrade(CatalogueEntry& entry) {
+inline void publish_upgrade(CatalogueEntry& entry, const Declaration& program) {
     entry.upgrader.clear();
     const CatalogueEntry before = entry;
     entry.discard_indexes([&](const CatalogueIndex& index) {
-        return index.state == IndexState::disabled && before.find_index(index) != nullptr;
+        bool is_declared = false;
+        bool is_replaced = false;
+        for (const CatalogueIndex& own : program.indexes) {
+            is_declared |= own.is_like(index);
+            is_replaced |= replaces(own, index);
+        }
+        return (is_replaced && !is_declared) ||
+               (index.state == IndexState::disabled && before.find_index(index) != nullptr);
     });
     for (CatalogueIndex& index : entry.indexes)
         if (index.state == IndexState::building) index.state = IndexState::readable;
@@ -97,7 +120,7 @@ inline void publish_upgrade(CatalogueEntry& entry) {
 //   1. Begin. Record an `upgrader`, add the new indexes as `building`, and assign a `staging` number if there are
 //      migrations.
 //   2. Build. Read each row, write its migrated form to the staging area, and add it to the new indexes.
-//   3. Publish. Record the new schema and mark the indexes as readable.
+//   3. Publish. Record the new schema, mark the indexes as readable, and drop any indexes that they replace.
 //   4. Move. Replace each original row with its staged form.
 //
 // Invariants:
@@ -260,14 +283,20 @@ private:
     }
 
     // Also pins fields nested in an indexed field, because an old row may have the struct but lack a field added later.
+    // A computed key may depend on any field, so it pins them all.
     void pin_defaults(CatalogueEntry& entry, const CatalogueIndex& index) const {
         const auto row = typed::SchemaTree::parse(program_->type.text);
         const auto members = typed::SchemaTree::parse(index.members);
         if (!row || !members || !program_->type.text.starts_with('{')) return; // a user codec has no fields
-        const std::vector<NestedField> indexed = nested_fields(*members);
+        std::vector<NestedField> indexed = nested_fields(*members);
+        bool is_computed = false;
+        for (NestedField& one : indexed) {
+            is_computed |= IndexedName(one.path).is_computed;
+            if (const std::size_t at = one.path.find("[]"); at != std::string::npos) one.path.erase(at, 2);
+        }
         for (const NestedField& field : nested_fields(*row)) {
             const auto is_it = [&](const NestedField& one) { return one.path == field.path; };
-            if (std::any_of(indexed.begin(), indexed.end(), is_it) &&
+            if ((is_computed || std::any_of(indexed.begin(), indexed.end(), is_it)) &&
                 !pinned_default(entry, program_->migration, field.path, field.shape))
                 entry.defaults.push_back({program_->migration, field.path, std::string(field.shape),
                                           program_->type.defaults[field.owner][field.position], true});
@@ -312,7 +341,7 @@ private:
             detail::rethrow();
         }
         if (built) {
-            publish_upgrade(target);
+            publish_upgrade(target, *program_);
             KVILT_TRY(catalogue_.replace(stored_, std::move(target)));
             return {};
         }

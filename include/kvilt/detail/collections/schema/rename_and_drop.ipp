@@ -108,7 +108,9 @@ KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<st
             return false;
         const std::vector<typed::SchemaPart>& parts = members->root().type->parts;
         return std::equal(parts.begin(), parts.end(), fields.begin(), fields.end(),
-                          [](const typed::SchemaPart& part, std::string_view field) { return part.name == field; });
+                          [](const typed::SchemaPart& part, std::string_view field) {
+                              return IndexedName(part.name).field == field;
+                          });
     };
     for (;;) {
         KVILT_TRY_ASSIGN(current, table.writable());

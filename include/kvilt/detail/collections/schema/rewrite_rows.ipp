@@ -38,8 +38,10 @@ public:
     }
 
 private:
-    Result<std::vector<IndexEntry>> entries_of(Bytes row, Bytes row_key) const {
-        std::vector<IndexEntry> entries(prefixes_.size());
+    using Entries = std::vector<std::vector<IndexEntry>>; // one list for each index
+
+    Result<Entries> entries_of(Bytes row, Bytes row_key) const {
+        Entries entries(prefixes_.size());
         if (!entries.empty()) KVILT_TRY(entries_of_(row, row_key, prefixes_.data(), entries.data()));
         return entries;
     }
@@ -59,7 +61,7 @@ private:
         KVILT_TRY_ASSIGN(row, table_.is_tagged ? table_.history->upgrade(commit.stored())
                                                : Result<std::string>(commit.stored()));
         KVILT_TRY_ASSIGN(after, entries_of(row, row_key));
-        std::vector<IndexEntry> before(after.size());
+        Entries before(after.size());
         const std::string staged_key = staging_ + std::string(row_key);
         std::optional<std::string> staged;
         if (table_.entry.staging != 0 && table_.history->needs_function(commit.stored())) {
@@ -76,11 +78,13 @@ private:
             set_tag(row, table_.tag);
             commit.put(staged_key, row);
         }
-        for (std::size_t n = 0; n < after.size(); ++n) {
+        EntryChanges changes;
+        for (std::size_t n = 0; n < after.size(); ++n)
+            if (indexes_[n]->state == IndexState::building) changes.add(*indexes_[n], before[n], after[n]);
+        for (EntryChanges::Change& one : changes.list) {
             // Rewrite even an unchanged entry, because a cancelled upgrade may have erased it.
-            if (before[n] == after[n]) before[n] = {};
-            if (indexes_[n]->state == IndexState::building)
-                KVILT_TRY(commit.change_entry(table_.entry, *indexes_[n], before[n], after[n]));
+            if (one.before == one.after) one.before = {};
+            KVILT_TRY(commit.change_entry(table_.entry, *one.index, one.before, one.after));
         }
         return commit.commit({});
     }
@@ -185,7 +189,8 @@ Result<void> erase_number(const RowWork& work, std::uint64_t number) {
     for (const Bytes marker : {row_marker, table_marker}) // the number may belong to a map or to a table
         for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
             KVILT_TRY(erase_rows_of_shard(backend, shard, prefix(row_prefix(number, marker))));
-    return {};
+    const std::string sequence = sequence_key(number);
+    return erase_rows_of_shard(backend, backend.shard_index(sequence), prefix(sequence));
 }
 
 template <class Backend>

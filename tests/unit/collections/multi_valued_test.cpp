@@ -1,0 +1,259 @@
+// Tests multi-valued indexes and indexes on computed keys.
+#include <kvilt/env/manual_clock.hpp>
+#include <kvilt/expiry.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../error_of.hpp"
+#include "world.hpp"
+#include <set>
+#include <stdexcept>
+
+namespace multi_valued_test {
+
+using namespace kvilt;
+using collections_test::Expiring;
+using collections_test::InMemory;
+
+struct Post {
+    int id = 0;
+    std::vector<std::string> tags{};
+    std::string title{};
+    std::set<int> scores{};
+    std::vector<std::uint8_t> digest{};
+
+    std::size_t length() const { return title.size(); }
+};
+template <class... Indexes>
+using Posts = Table<Post, PrimaryKey<&Post::id>, Indexes...>;
+using Tagged = Posts<kvilt::Index<&Post::tags>, kvilt::Index<&Post::title, &Post::scores>>;
+using UniquelyTagged = Posts<UniqueIndex<&Post::tags>, UniqueIndex<&Post::digest>>;
+
+std::string lower_title(const Post& post) {
+    if (post.title == "throw") throw std::runtime_error("cannot compute");
+    std::string text = post.title;
+    for (char& c : text) c = static_cast<char>(c | 0x20);
+    return text;
+}
+constexpr auto first_folded = computed<"folded", 1, lower_title>;
+constexpr auto second_folded =
+    computed<"folded", 2, [](const Post& post) { return std::string_view(post.title).substr(0, 1); }>;
+constexpr auto title_length = computed<"length", 1, &Post::length>;
+using FirstFolded = Posts<UniqueIndex<first_folded>, kvilt::Index<title_length>>;
+using SecondFolded = Posts<UniqueIndex<second_folded>, kvilt::Index<title_length>>;
+
+// Has the same catalogue entry and the same keys as Index<&Post::tags> had in kvilt 0.13.
+struct WholeVector {
+    using Value = std::tuple<std::vector<std::string>>;
+    template <class Row>
+    static constexpr bool belongs_to = true;
+    static Value of(const Post& post) { return {post.tags}; }
+    template <class Row>
+    static bool append_shape(std::string& to) {
+        to += "tags:sequence(string),";
+        return true;
+    }
+};
+
+template <class Rows>
+std::string ids_of(Rows rows) {
+    std::string text;
+    for (const auto& row : rows) text += std::to_string(row.id);
+    return text;
+}
+
+template <class Query>
+std::string pages_of(Query query, std::size_t limit) {
+    std::string text;
+    for (std::string token;;) {
+        const auto page = query.limit(limit).after(token).page().value();
+        text += ids_of(page.rows) + '|';
+        if ((token = page.next).empty()) return text;
+    }
+}
+
+std::string indexes_of(InMemory& store) {
+    const auto stored = collections::catalogue_of(store).value().find("posts").value();
+    std::string text;
+    for (const collections::CatalogueIndex& index : stored.entry.indexes) text += index.members;
+    return text;
+}
+
+// https://github.com/rethinkdb/docs/issues/580: a repeated element returned its row twice.
+TEST_CASE("a multi-valued index has one entry for each distinct element") {
+    InMemory store;
+    auto posts = Tagged::open(store, "posts").value();
+    posts.put({1, {"a", "b", "a"}, "x", {1, 5}}).value();
+    posts.put({2, {"b"}, "x", {5, 9}}).value();
+    posts.put({3, {}, "x"}).value();
+    CHECK(ids_of(posts.by<&Post::tags>("a")) == "1");
+    CHECK(ids_of(posts.by<&Post::tags>("b")) == "12");
+    CHECK(ids_of(posts.by<&Post::tags>("b").from(2)) == "2");
+    CHECK(ids_of(posts.by<&Post::title>("x", 5)) == "12");
+    CHECK(ids_of(posts.by<&Post::title>("x")) == "12");
+    CHECK(posts.update(1, [](Post& post) { post.tags = {"c", "b"}; }).value());
+    CHECK(ids_of(posts.by<&Post::tags>("a")) == "");
+    CHECK(ids_of(posts.by<&Post::tags>("c")) == "1");
+    posts.erase(2).value();
+    CHECK(ids_of(posts.by<&Post::tags>("b")) == "1");
+    CHECK(posts.verify().value() == 2);
+    CHECK(indexes_of(store) == "{tags[]:string,}{title:string,scores[]:i32,}");
+}
+
+// https://github.com/HarperFast/harper/issues/2434: range queries returned a row once per matching element.
+// https://github.com/sebastienros/yessql/issues/428: removing the duplicates afterwards broke counts and pages.
+TEST_CASE("a row that matches a query twice is returned and counted and erased once") {
+    InMemory store;
+    auto posts = Tagged::open(store, "posts").value();
+    posts.put({1, {"a", "c", "z"}}).value();
+    posts.put({2, {"b", "d", "e"}}).value();
+    posts.put({3, {"c"}}).value();
+    posts.put({4, {"f", "g"}}).value();
+    const auto all = posts.by<&Post::tags>();
+    CHECK(ids_of(all) == "1234");
+    CHECK(ids_of(posts.by<&Post::tags>().reverse()) == "1423");
+    CHECK(ids_of(posts.by<&Post::tags>().between("c", "e")) == "132");
+    CHECK(all.count().value() == 4);
+    CHECK(pages_of(all, 1) == "1|2|3|4|");
+    CHECK(pages_of(all, 2) == "12|34|");
+    CHECK(pages_of(posts.by<&Post::tags>().reverse(), 3) == "142|3|");
+    posts.erase(posts.by<&Post::tags>().from("d").limit(2)).value();
+    CHECK(ids_of(posts.scan()) == "13");
+    posts.erase(all).value();
+    CHECK(posts.verify().value() == 0);
+}
+
+TEST_CASE("a unique multi-valued index rejects a shared element but treats bytes as one value") {
+    InMemory store;
+    auto posts = UniquelyTagged::open(store, "posts").value();
+    posts.put({.id = 1, .tags = {"a", "b", "a"}, .digest = {1, 2}}).value();
+    const auto refused = posts.put({.id = 2, .tags = {"c", "b"}, .digest = {2, 3}});
+    REQUIRE(error_of(refused) == Errc::exists);
+    CHECK(refused.error().subject.contains("(id 1) has the same tags,"));
+    CHECK(posts.update(1, [](Post& post) { post.tags = {"d", "a"}; }).value());
+    posts.put({.id = 2, .tags = {"c", "b"}, .digest = {2, 3}}).value();
+    CHECK(ids_of(posts.by<&Post::tags>()) == "12");
+    CHECK(ids_of(posts.by<&Post::digest>(std::vector<std::uint8_t>{2, 3})) == "2");
+    CHECK(posts.verify().value() == 2);
+}
+
+TEST_CASE("a program that does not declare a multi-valued index maintains it until it drops it") {
+    struct Untagged {
+        int id = 0;
+    };
+    InMemory store;
+    Tagged::open(store, "posts").value().put({1, {"a"}, "x", {1}}).value();
+    {
+        auto plain = Posts<>::open(store, "posts").value();
+        plain.put({1, {"c", "b", "c"}, "y", {2, 3}}).value();
+        plain.put({2, {"b"}, "y", {3}}).value();
+        auto older = Table<Untagged, PrimaryKey<&Untagged::id>>::open(store, "posts").value();
+        older.put({3}).value();
+        older.erase(2).value();
+    }
+    {
+        const auto posts = Tagged::open(store, "posts").value();
+        CHECK(posts.verify().value() == 2);
+        CHECK(ids_of(posts.by<&Post::tags>("b")) == "1");
+    }
+    CHECK(Posts<>::open(store, "posts").value().drop_index({"tags"}).value());
+    CHECK(indexes_of(store) == "{title:string,scores[]:i32,}");
+}
+
+TEST_CASE("widening the elements of a multi-valued field disables the narrower index") {
+    struct Wide {
+        int id = 0;
+        std::set<std::int64_t> scores{};
+    };
+    InMemory store;
+    Tagged::open(store, "posts").value().put({1, {"a"}, "x", {1}}).value();
+    CHECK(Table<Wide, PrimaryKey<&Wide::id>>::open(store, "posts").value().put({1, {1LL << 40}}).has_value());
+}
+
+TEST_CASE("an index that kvilt 0.13 built on a whole vector is replaced") {
+    InMemory store;
+    Posts<kvilt::Index<WholeVector{}>>::open(store, "posts").value().put({1, {"a", "b"}}).value();
+    const auto posts = Tagged::open(store, "posts").value();
+    CHECK(ids_of(posts.by<&Post::tags>("b")) == "1");
+    CHECK(indexes_of(store) == "{tags[]:string,}{title:string,scores[]:i32,}");
+}
+
+TEST_CASE("a computed index is rebuilt when its version changes and only then") {
+    InMemory store;
+    const auto generation = [&] { return collections::catalogue_of(store)->find("posts")->entry.generation; };
+    {
+        auto posts = FirstFolded::open(store, "posts").value();
+        posts.put({.id = 1, .title = "Ann"}).value();
+        posts.put({.id = 2, .title = "Al"}).value();
+        CHECK(error_of(posts.put({.id = 3, .title = "ANN"})) == Errc::exists);
+        CHECK_THROWS_AS(static_cast<void>(posts.put({.id = 3, .title = "throw"})), std::runtime_error);
+        CHECK(ids_of(posts.by<first_folded>("ann")) == "1");
+        CHECK(ids_of(posts.by(kvilt::Index<title_length>())) == "21");
+    }
+    const std::uint64_t before = generation();
+    CHECK(FirstFolded::open(store, "posts").has_value());
+    CHECK(generation() == before);
+
+    CHECK(error_of(SecondFolded::open(store, "posts")) == Errc::exists);
+    CHECK(indexes_of(store) == "{folded@1:string,}{length@1:u64,}");
+    FirstFolded::open(store, "posts").value().put({.id = 2, .title = "Bob"}).value();
+    {
+        auto posts = SecondFolded::open(store, "posts").value();
+        CHECK(indexes_of(store) == "{length@1:u64,}{folded@2:string,}");
+        posts.put({.id = 3, .title = "Cy"}).value();
+        CHECK(ids_of(posts.by<second_folded>("B")) == "2");
+    }
+    const auto rolled_back = FirstFolded::open(store, "posts").value();
+    CHECK(ids_of(rolled_back.by<first_folded>("cy")) == "3");
+    CHECK(rolled_back.verify().value() == 3);
+}
+
+TEST_CASE("a program that lacks the function of a computed index can read but not write") {
+    InMemory store;
+    FirstFolded::open(store, "posts").value().put({.id = 1, .title = "Ann"}).value();
+    auto plain = Posts<>::open(store, "posts").value();
+    CHECK(plain.get(1).value()->title == "Ann");
+    CHECK(error_of(plain.put({2})) == Errc::incompatible);
+    CHECK(error_of(plain.erase(1)) == Errc::incompatible);
+    CHECK(plain.drop_index({"folded"}).value());
+    CHECK(plain.drop_index({"length"}).value());
+    CHECK(plain.put({2}).has_value());
+}
+
+struct OtherDefaults {
+    int id = 0;
+    std::vector<std::string> tags{"new"};
+    std::string title = "untitled";
+};
+constexpr auto other_length = computed<"length", 1, [](const OtherDefaults& row) { return row.title.size(); }>;
+
+TEST_CASE("changing a default does not change the entries of old rows") {
+    struct Bare {
+        int id = 0;
+    };
+    InMemory store;
+    for (const char* name : {"tags", "lengths"})
+        Table<Bare, PrimaryKey<&Bare::id>>::open(store, name)->put({1}).value();
+    CHECK(Tagged::open(store, "tags").has_value());
+    CHECK(Posts<kvilt::Index<title_length>>::open(store, "lengths").has_value());
+    using Key = PrimaryKey<&OtherDefaults::id>;
+    CHECK(Table<OtherDefaults, Key, kvilt::Index<&OtherDefaults::tags>>::open(store, "tags")->verify().has_value());
+    CHECK(Table<OtherDefaults, Key, kvilt::Index<other_length>>::open(store, "lengths")->verify().has_value());
+}
+
+TEST_CASE("all entries of a row follow its TTL") {
+    using namespace std::chrono_literals;
+    ManualClock clock;
+    Expiring store({.conflict = {.clock = &clock}});
+    auto posts = Tagged::open(store, "posts").value();
+    posts.put({1, {"a", "b"}}, {.expires_in = 10s}).value();
+    CHECK(posts.update(1, [](Post& post) { post.tags = {"b", "c"}; }, {.expires_in = 30s}).value());
+    clock.advance(20s);
+    CHECK(ids_of(posts.by<&Post::tags>("b")) == "1");
+    clock.advance(20s);
+    CHECK(posts.verify().value() == 0);
+}
+
+} // namespace multi_valued_test

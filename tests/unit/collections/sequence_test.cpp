@@ -1,0 +1,197 @@
+// Tests AutoIncrement and insert(), and update_and_get().
+#include <kvilt/bulk_load.hpp>
+#include <kvilt/env/manual_clock.hpp>
+#include <kvilt/expiry.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <boost/hana/adapt_struct.hpp>
+#include <doctest/doctest.h>
+
+#include "../error_of.hpp"
+#include "world.hpp"
+
+namespace sequence_test {
+
+using namespace kvilt;
+using collections_test::Expiring;
+using collections_test::InMemory;
+using collections_test::SharedTree;
+
+struct Ticket {
+    std::int8_t id = 0;
+    std::string code{};
+};
+using Plain = Table<Ticket, PrimaryKey<&Ticket::id>>;
+using Tickets = Table<Ticket, PrimaryKey<&Ticket::id>, AutoIncrement>;
+using Coded = Table<Ticket, PrimaryKey<&Ticket::id>, UniqueIndex<&Ticket::code>, AutoIncrement>;
+
+// https://github.com/tursodatabase/turso/issues/3284: ids restarted after all rows were deleted.
+// https://github.com/litedb-org/LiteDB/issues/1691: the last id was reused after a delete and a restart.
+TEST_CASE("an id is not reused after an erase or a clear or a restart or a rename") {
+    collections_test::World world;
+    {
+        auto store = world.open<SharedTree>();
+        auto tickets = Tickets::open(store, "tickets").value();
+        CHECK(tickets.insert({}).value() == 1);
+        CHECK(tickets.insert({.code = "b"}).value() == 2);
+        CHECK(tickets.get(2).value()->id == 2);
+        tickets.erase(2).value();
+        CHECK(tickets.insert({}).value() == 3);
+        tickets.clear().value();
+    }
+    auto store = world.open<SharedTree>();
+    rename_table(store, "tickets", "renamed").value();
+    CHECK(Tickets::open(store, "renamed").value().insert({}).value() == 4);
+    CHECK(Tickets::open(store, "tickets").value().insert({}).value() == 1);
+}
+
+// https://github.com/asdine/storm/issues/283: an insert after an import overwrote an imported row.
+// https://github.com/balderdashy/sails/issues/4943: the counter did not keep ahead of explicit ids.
+TEST_CASE("the sequence passes ids that were chosen explicitly even if their rows are gone") {
+    collections_test::World world;
+    auto store = world.open<SharedTree>();
+    auto plain = Plain::open(store, "tickets").value();
+    auto tickets = Tickets::open(store, "tickets").value();
+    plain.put({-5}).value();
+    CHECK(tickets.insert({}).value() == 1);
+    tickets.put({10}).value();
+    plain.erase(10).value();
+    CHECK(tickets.insert({}).value() == 11);
+
+    const auto load_row = [&](std::int8_t id) {
+        BulkLoad load(store);
+        load.in(tickets).put({id});
+        load.commit().value();
+    };
+    load_row(20);
+    CHECK(tickets.insert({}).value() == 21);
+    load_row(30);
+    CHECK(tickets.take(30).value());
+    CHECK(tickets.insert({}).value() == 31);
+    load_row(40);
+    tickets.erase(tickets.query().from(35)).value();
+    CHECK(tickets.insert({}).value() == 41);
+    load_row(50);
+    tickets.clear().value();
+    CHECK(tickets.insert({}).value() == 51);
+}
+
+TEST_CASE("the sequence outlives rows that expire") {
+    using namespace std::chrono_literals;
+    ManualClock clock;
+    Expiring store({.conflict = {.clock = &clock}});
+    auto tickets = Tickets::open(store, "tickets").value();
+    CHECK(tickets.insert({}, {.expires_in = 1s}).value() == 1);
+    clock.advance(2s);
+    CHECK(tickets.insert({}).value() == 2);
+    Plain::open(store, "tickets").value().put({9}).value();
+    tickets.put({9}, {.expires_in = 1s}).value();
+    clock.advance(2s);
+    CHECK(tickets.count().value() == 1);
+    CHECK(tickets.insert({}).value() == 10);
+}
+
+TEST_CASE("a sequence ends at the largest id instead of wrapping around") {
+    InMemory store;
+    auto tickets = Tickets::open(store, "tickets").value();
+    tickets.put({126}).value();
+    CHECK(tickets.insert({}).value() == 127);
+    tickets.clear().value();
+    CHECK(error_of(tickets.insert({})) == Errc::full);
+    CHECK(tickets.count().value() == 0);
+}
+
+TEST_CASE("confusing insert() with put() is an error") {
+    InMemory store;
+    auto tickets = Tickets::open(store, "tickets").value();
+    CHECK(error_of(tickets.insert({7})) == Errc::invalid_argument);
+    CHECK(error_of(tickets.put({.code = "a"})) == Errc::invalid_argument);
+    CHECK(error_of<bool>(tickets.put_if_absent({.code = "a"})) == Errc::invalid_argument);
+    CHECK(error_of(transact(store, [&](auto& t) { t.in(tickets).put({}); })) == Errc::invalid_argument);
+    CHECK(tickets.count().value() == 0);
+}
+
+TEST_CASE("only a committed insert uses up an id") {
+    InMemory store;
+    auto tickets = Coded::open(store, "tickets").value();
+    const auto rolled_back = transact(store, [&](auto& t) -> Result<void> {
+        CHECK(t.in(tickets).insert({.code = "a"}).value() == 1);
+        return failure(Errc::not_found, "test");
+    });
+    CHECK(error_of(rolled_back) == Errc::not_found);
+    transact(store, [&](auto& t) {
+        CHECK(t.in(tickets).insert({.code = "a"}).value() == 1);
+        CHECK(error_of(t.in(tickets).insert({.code = "a"})) == Errc::exists);
+        t.in(tickets).clear().value();
+        CHECK(t.in(tickets).insert({.code = "a"}).value() == 2);
+    }).value();
+    CHECK(tickets.insert({.code = "b"}).value() == 3);
+}
+
+// Runs `intrusion` when it is first copied, which insert() does after it has chosen an id.
+struct Intruder {
+    static inline std::function<void()> intrusion;
+
+    Intruder() = default;
+    Intruder(const Intruder&) {
+        if (intrusion) std::exchange(intrusion, nullptr)();
+    }
+    Intruder(Intruder&&) = default;
+    Intruder& operator=(const Intruder&) = default;
+};
+struct Contested {
+    int id = 0;
+    Intruder intruder{};
+};
+
+} // namespace sequence_test
+
+BOOST_HANA_ADAPT_STRUCT(sequence_test::Contested, id);
+
+namespace sequence_test {
+
+TEST_CASE("insert() does not take an id that another writer has used and erased in the meantime") {
+    InMemory store;
+    auto rows = Table<Contested, PrimaryKey<&Contested::id>, AutoIncrement>::open(store, "rows").value();
+    Intruder::intrusion = [&] { rows.erase(rows.insert({}).value()).value(); };
+    CHECK(rows.insert({}).value() == 2);
+    CHECK(rows.count().value() == 1);
+}
+
+TEST_CASE("dropping a table erases its sequence") {
+    InMemory store;
+    Tickets::open(store, "tickets").value().insert({}).value();
+    const auto has_sequence = [&] {
+        return collections::scan_all(detail::BackendAccess::backend(store), prefix(collections::sequence_key_prefix))
+            .next();
+    };
+    CHECK(has_sequence());
+    CHECK(drop_table(store, "tickets").value());
+    CHECK(!has_sequence());
+    CHECK(Tickets::open(store, "tickets").value().insert({}).value() == 1);
+}
+
+TEST_CASE("update_and_get() returns only what it has written") {
+    InMemory store;
+    auto counts = Map<int, int>::open(store, "counts").value();
+    CHECK(counts.update_and_get(1, [](int& n) { ++n; }).value() == std::nullopt);
+    CHECK(counts.update_and_get(1, [](std::optional<int>& n) { n = 5; }).value() == 5);
+    CHECK(counts.update_and_get(1, [](int& n) { return ++n < 0; }).value() == std::nullopt);
+    bool is_first = true;
+    const auto loses_a_race = [&](int& n) {
+        if (std::exchange(is_first, false)) counts.put(1, 10).value();
+        return ++n < 10;
+    };
+    CHECK(counts.update_and_get(1, loses_a_race).value() == std::nullopt);
+    CHECK(counts.update_and_get(1, [](std::optional<int>& n) { n.reset(); }).value() == std::nullopt);
+    CHECK(counts.count().value() == 0);
+
+    auto tickets = Coded::open(store, "tickets").value();
+    for (const char* code : {"a", "b"}) tickets.insert({.code = code}).value();
+    CHECK(tickets.update_and_get(1, [](Ticket& ticket) { ticket.code += "x"; }).value()->code == "ax");
+    CHECK(tickets.update_and_get(1, [](Ticket& ticket) { ticket.code = "b"; }).error() == Errc::exists);
+}
+
+} // namespace sequence_test
