@@ -37,6 +37,12 @@ endif()
 find_package(Python3 COMPONENTS Interpreter QUIET)
 if(Python3_Interpreter_FOUND)
     set(scripts ${CMAKE_SOURCE_DIR}/tests/tool)
+    add_executable(tool_indexes_store ${scripts}/indexes.cpp)
+    target_link_libraries(tool_indexes_store PRIVATE ${kvilt_for_examples} kvilt_warnings)
+    add_dependencies(examples tool_indexes_store)
+    add_test(NAME tool_indexes COMMAND Python3::Interpreter -B ${scripts}/indexes.py $<TARGET_FILE:kvilt_tool>
+        $<TARGET_FILE:tool_indexes_store>)
+    set_tests_properties(tool_indexes PROPERTIES LABELS example TIMEOUT 120)
     add_test(NAME tool_stores COMMAND Python3::Interpreter -B ${scripts}/stores.py $<TARGET_FILE:kvilt_tool>
         ${CMAKE_SOURCE_DIR}/tests/golden)
     add_test(NAME tool_page COMMAND Python3::Interpreter -B ${scripts}/page.py $<TARGET_FILE:kvilt_tool>

@@ -20,7 +20,8 @@ struct IndexOfTable {
 // The key-value pairs that make up one row on disk.
 struct StoredRow {
     Pair row{};
-    std::vector<Pair> entries{}; // one for each index
+    std::vector<Pair> entries{};
+    std::vector<std::size_t> indexes{}; // for each entry, its position in Collection::indexes
 };
 
 class Collection {
@@ -49,7 +50,7 @@ public:
     kvilt::Result<StoredRow> read(const Json& row) const;
 
     // Returns true if read() produces the same index entries as the application would. The tool cannot run custom
-    // codecs, and it cannot convert rows from an older schema.
+    // codecs or the functions of computed keys, and it cannot convert rows from an older schema.
     bool knows_indexes() const noexcept;
 
     // Returns a range that contains only the row with this key, if there is one. A key that is a single string is given

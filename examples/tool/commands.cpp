@@ -71,17 +71,19 @@ std::unexpected<kvilt::Error> damaged_index(const Collection& table, const Index
             ": to rebuild the index, open the table in your program once without it, then again with it");
 }
 
-// Checks that every index has an entry for this row.
-Result<void> verify_entries(const Store& store, const Collection& table, const std::string& row) {
+// Checks that every index has its entries for this row, and adds their number to `expected`.
+Result<void> verify_entries(const Store& store, const Collection& table, const std::string& row,
+                            std::vector<std::uint64_t>& expected) {
     const auto json = Json::parse(row);
     KVILT_TRY_ASSIGN(stored, table.read(json.value()));
-    for (std::size_t n = 0; n < table.indexes.size(); ++n) {
+    for (std::size_t n = 0; n < stored.entries.size(); ++n) {
+        const IndexOfTable& index = table.indexes[stored.indexes[n]];
+        ++expected[stored.indexes[n]];
         const Pair& entry = stored.entries[n];
         const auto found = store.scan(kvilt::between(entry.key, entry.key));
         const bool there = found->next() && found->value() == entry.value;
         KVILT_TRY(found->status());
-        if (!there && table.indexes[n].complete)
-            return damaged_index(table, table.indexes[n], "has no entry for the row " + row);
+        if (!there && index.complete) return damaged_index(table, index, "has no entry for the row " + row);
     }
     return {};
 }
@@ -90,17 +92,19 @@ Result<void> verify_entries(const Store& store, const Collection& table, const s
 Result<std::uint64_t> verify_rows(const Store& store, const Collection& collection) {
     const bool with_indexes = !collection.indexes.empty() && collection.knows_indexes();
     std::uint64_t rows = 0;
+    std::vector<std::uint64_t> expected(collection.indexes.size());
     Progress progress;
     const auto check = [&](Bytes key, Bytes value) -> Result<bool> {
         progress.count(++rows);
         KVILT_TRY_ASSIGN(row, collection.show(key, value));
-        if (with_indexes) KVILT_TRY(verify_entries(store, collection, row));
+        if (with_indexes) KVILT_TRY(verify_entries(store, collection, row, expected));
         return true;
     };
     KVILT_TRY(for_each(store, kvilt::prefix(collection.prefix), check));
-    for (const IndexOfTable& index : collection.indexes) {
+    for (std::size_t n = 0; n < expected.size(); ++n) {
+        const IndexOfTable& index = collection.indexes[n];
         KVILT_TRY_ASSIGN(entries, size_of(store, index.prefix));
-        if (with_indexes && index.complete && entries.rows != rows)
+        if (with_indexes && index.complete && entries.rows != expected[n])
             return damaged_index(collection, index, "has entries for rows that do not exist");
     }
     return rows;

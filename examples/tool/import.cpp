@@ -40,7 +40,7 @@ Result<void> check_writable(const Collection& collection) {
     return refuse_import(
         Errc::incompatible,
         "cannot import into table " + collection.name +
-            ": it has rows with an older schema, an incomplete index, or keys that use a custom codec");
+            ": it has rows with an older schema, an incomplete or computed index, or keys that use a custom codec");
 }
 
 // Writes a row, replacing any row with the same key. The row and its index entries are updated atomically.
@@ -59,7 +59,8 @@ Result<void> write_row(Store& store, const Collection& collection, const Json& j
         const Pair& entry = made.entries[n];
         KVILT_TRY_ASSIGN(other, value_of(store, entry.key));
         if (other && *other != entry.value)
-            return refuse_import(Errc::exists, "duplicate value in unique index " + collection.indexes[n].members);
+            return refuse_import(Errc::exists,
+                                 "duplicate value in unique index " + collection.indexes[made.indexes[n]].members);
     }
     std::vector<Pair> put = std::move(made.entries);
     put.push_back(std::move(made.row));

@@ -1,9 +1,11 @@
 // Encodes a row given as JSON, along with its index entries.
 // See docs/formats/maps.md for the layout.
+#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include "collection.hpp"
 #include "from_json.hpp"
+#include <set>
 
 namespace tool {
 
@@ -21,10 +23,23 @@ struct MemberKey {
     bool has_empty = false; // true if any field is an empty optional
 };
 
-std::optional<std::string> append_members(MemberKey& to, const Json& row, const SchemaPart& members) {
+// Returns the number of elements of the multi-valued field among `members`, or 1 if there is no such field.
+std::size_t count_elements(const Json& row, const SchemaPart& members) {
+    for (const SchemaPart& member : members.type->parts)
+        if (const kvilt::collections::IndexedName name(member.name); name.is_multi_valued)
+            if (const Json* const list = member_of(row, name.field)) return list->items.size();
+    return 1;
+}
+
+// For a multi-valued field, appends the element at position `element`.
+std::optional<std::string> append_members(MemberKey& to, const Json& row, const SchemaPart& members,
+                                          std::size_t element = 0) {
     for (const SchemaPart& member : members.type->parts) {
-        const Json* const value = member_of(row, member.name);
-        if (value == nullptr) return "must have a field named " + std::string(member.name);
+        const kvilt::collections::IndexedName name(member.name);
+        const Json* value = member_of(row, name.field);
+        if (value != nullptr && name.is_multi_valued)
+            value = element < value->items.size() ? &value->items[element] : nullptr;
+        if (value == nullptr) return "must have a field named " + std::string(name.field);
         if (auto refusal = JsonReader<KeyFormat>(to.bytes).read(*value, member)) return refusal;
         if (to.placed == 0) to.placed = to.bytes.size();
         to.has_empty |= member.type->kind == SchemaNode::Kind::optional && value->kind == Json::Kind::null;
@@ -53,7 +68,8 @@ Pair entry_of(const IndexOfTable& index, MemberKey key, kvilt::Bytes row_key) {
 
 bool Collection::knows_indexes() const noexcept {
     bool known = older_values.empty() && key.find("user(") == key.npos;
-    for (const IndexOfTable& index : indexes) known = known && index.members.find("user(") == index.members.npos;
+    for (const IndexOfTable& index : indexes)
+        known = known && !index.members.contains("user(") && !index.members.contains('@');
     return known;
 }
 
@@ -92,11 +108,18 @@ kvilt::Result<StoredRow> Collection::read(const Json& row) const {
         kvilt::append_placed_bytes(members.bytes, members.placed);
         made.row.key = std::move(members.bytes);
     }
-    for (const IndexOfTable& index : indexes) {
-        KVILT_TRY_ASSIGN(shape, kvilt::typed::SchemaTree::parse(index.members));
-        MemberKey members{index.prefix};
-        if (const auto refusal = append_members(members, row, shape.root())) return refuse("row", *refusal);
-        made.entries.push_back(entry_of(index, std::move(members), kvilt::Bytes(made.row.key).substr(prefix.size())));
+    for (std::size_t n = 0; n < indexes.size(); ++n) {
+        KVILT_TRY_ASSIGN(shape, kvilt::typed::SchemaTree::parse(indexes[n].members));
+        std::set<std::string> seen;
+        for (std::size_t element = 0; element < count_elements(row, shape.root()); ++element) {
+            MemberKey members{indexes[n].prefix};
+            if (const auto refusal = append_members(members, row, shape.root(), element))
+                return refuse("row", *refusal);
+            if (!seen.insert(members.bytes).second) continue;
+            made.entries.push_back(
+                entry_of(indexes[n], std::move(members), kvilt::Bytes(made.row.key).substr(prefix.size())));
+            made.indexes.push_back(n);
+        }
     }
     return made;
 }
