@@ -9,8 +9,8 @@ namespace kvilt {
 
 /// Declares a secondary index on one or more fields of a Table: `Index<&Order::status, &Order::day>`.
 ///
-/// Query it with Table::by(). The index is updated atomically with each row. A \ref computed key can take the place of
-/// any field.
+/// Query it with Table::by(). The index is updated atomically with each row. A kvilt::computed key can take the
+/// place of any field.
 ///
 /// **Multi-valued indexes.** If a field is a vector or a set, the index has one entry for each distinct element, and
 /// none if the field is empty. Queries then take an element, as in `issues.by<&Issue::labels>("bug")`. A row that

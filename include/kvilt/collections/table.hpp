@@ -92,7 +92,7 @@ public:
     /// Schema changes and the migrations in `functions` work as in Map::open(). A newly declared index is built before
     /// the call returns, and other processes can keep writing while it is built. An existing index that this type does
     /// not declare is still maintained by every write until you call drop_index(). A migration rebuilds the declared
-    /// indexes and drops all others. An index whose \ref computed key has a different version is rebuilt, and so is an
+    /// indexes and drops all others. An index whose computed key has a different version is rebuilt, and so is an
     /// index that kvilt 0.13 or earlier built on a vector as a whole.
     ///
     /// If a migration fails, or the call returns one of the first five codes below, the table is left unchanged.
@@ -588,7 +588,12 @@ public:
                       "memtable::Art or remote::Etcd.");
         for (std::size_t position = 0; position != Indexes::size; ++position)
             KVILT_TRY(collections::check_index_at<S>(*backend_, at_, *collection_, position));
-        return indexes().verify(*backend_, at_.pin(*backend_), [this](const Row& row) { return key_of(row); });
+        Result<std::uint64_t> rows =
+            indexes().verify(*backend_, at_.pin(*backend_), [this](const Row& row) { return key_of(row); });
+        if constexpr (!collections::is_snapshot<S>) // another process may have dropped or replaced an index
+            for (std::size_t position = 0; position != Indexes::size; ++position)
+                KVILT_TRY(collection_->check_index(position));
+        return rows;
     }
 
 private:

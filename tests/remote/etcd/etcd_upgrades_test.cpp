@@ -75,6 +75,7 @@ void older_writes_maintain_new_indexes(TwoProcesses world) {
     CHECK(newer->by<&Version0::name>("bob").count().value() == 1);
     CHECK(older.drop_index({"name"}).value());
     CHECK(newer->by<&Version0::name>("bob").count().error() == Errc::incompatible);
+    CHECK(newer->verify().error() == Errc::incompatible);
 }
 
 } // namespace
