@@ -78,6 +78,7 @@ nav:
       - Keys and values: guides/key_value.md
       - Maps and queues: guides/maps.md
       - Tables and indexes: guides/tables.md
+      - An issue tracker: guides/issue_tracker.md
       - Transactions: guides/transactions.md
       - Time to live (TTL): guides/ttl.md
       - Durable writes: guides/durability.md

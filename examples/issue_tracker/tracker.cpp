@@ -1,0 +1,95 @@
+// Stores the issues in a kvilt table.
+#include "tracker.hpp"
+
+#include <kvilt/database.hpp>
+#include <kvilt/table.hpp>
+
+#include <cctype>
+
+namespace {
+
+// Returns the runs of letters and digits in `text`, in lower case.
+std::vector<std::string> split_words(const std::string& text) {
+    std::vector<std::string> words(1);
+    for (const char c : text) {
+        const auto byte = static_cast<unsigned char>(c);
+        if (byte >= 0x80 || std::isalnum(byte) != 0)
+            words.back() += static_cast<char>(std::tolower(byte));
+        else if (!words.back().empty())
+            words.emplace_back();
+    }
+    if (words.back().empty()) words.pop_back();
+    return words;
+}
+
+std::vector<std::string> words_of(const Issue& issue) { return split_words(issue.title); }
+
+// Raise the version after changing split_words(), and the next start rebuilds the index.
+constexpr auto title_words = kvilt::computed<"title_words", 1, words_of>;
+
+using Issues = kvilt::Table<Issue, kvilt::PrimaryKey<&Issue::id>, kvilt::AutoIncrement, kvilt::Index<&Issue::labels>,
+                            kvilt::Index<title_words>>;
+
+// The first release kept the labels in one string, such as "bug,ui".
+struct FirstIssue {
+    std::uint64_t id = 0;
+    std::string title{};
+    std::string labels{};
+    bool closed = false;
+};
+
+Issue split_labels(const FirstIssue& old) {
+    return {.id = old.id, .title = old.title, .labels = split_words(old.labels), .open = !old.closed};
+}
+
+void apply_edit(const Edit& edit, Issue& issue) {
+    if (edit.title) issue.title = *edit.title;
+    if (edit.labels) issue.labels = *edit.labels;
+    if (edit.open) issue.open = *edit.open;
+}
+
+} // namespace
+
+struct Tracker::Tables {
+    kvilt::Database db;
+    Issues issues = Issues::open(db, "issues", kvilt::migration<1>(split_labels)).value();
+};
+
+Tracker::Tracker(const std::string& directory)
+    : tables_(new Tables{kvilt::Database::open(directory, {.sync_every_write = true}).value()}) {}
+
+Tracker::~Tracker() = default;
+
+Issue Tracker::create(const Edit& edit) {
+    Issue issue;
+    apply_edit(edit, issue);
+    issue.id = tables_->issues.insert(issue).value();
+    return issue;
+}
+
+std::optional<Issue> Tracker::find(std::uint64_t id) const { return tables_->issues.get(id).value(); }
+
+std::optional<Issue> Tracker::change(std::uint64_t id, const Edit& edit) {
+    return tables_->issues.update_and_get(id, [&](Issue& issue) { apply_edit(edit, issue); }).value();
+}
+
+std::optional<Issue> Tracker::vote(std::uint64_t id) {
+    return tables_->issues.update_and_get(id, [](Issue& issue) { ++issue.votes; }).value();
+}
+
+std::optional<Issue> Tracker::remove(std::uint64_t id) { return tables_->issues.take(id).value(); }
+
+Page Tracker::list(const Search& search) const {
+    const auto page_of = [&](auto query) {
+        const std::uint64_t total = query.count().value();
+        auto page = query.after(search.after).limit(search.limit).page().value();
+        return Page{std::move(page.rows), std::move(page.next), total};
+    };
+    const Issues& issues = tables_->issues;
+    if (!search.label.empty()) return page_of(issues.by<&Issue::labels>(search.label).reverse());
+    const std::vector<std::string> words = split_words(search.word);
+    if (!words.empty()) return page_of(issues.by<title_words>().prefix(words[0]));
+    return page_of(issues.query().reverse());
+}
+
+std::uint64_t Tracker::verify() const { return tables_->issues.verify().value(); }
