@@ -6,7 +6,7 @@
 #include <kvilt/table.hpp>
 #include <kvilt/transaction.hpp>
 
-#include <boost/hana/adapt_struct.hpp>
+#include <boost/hana/define_struct.hpp>
 #include <doctest/doctest.h>
 
 #include "../error_of.hpp"
@@ -142,15 +142,9 @@ struct Intruder {
     Intruder& operator=(const Intruder&) = default;
 };
 struct Contested {
-    int id = 0;
-    Intruder intruder{};
+    BOOST_HANA_DEFINE_STRUCT(Contested, (int, id));
+    Intruder intruder{}; // not stored
 };
-
-} // namespace sequence_test
-
-BOOST_HANA_ADAPT_STRUCT(sequence_test::Contested, id);
-
-namespace sequence_test {
 
 TEST_CASE("insert() does not take an id that another writer has used and erased in the meantime") {
     InMemory store;
