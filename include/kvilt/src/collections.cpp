@@ -18,6 +18,10 @@
 
 namespace kvilt::collections {
 
+template std::vector<IndexEntry> only_entry<>(IndexEntry&&);
+template void sort_entries<>(std::vector<IndexEntry>&);
+template struct EntryChanges<>;
+
 template Result<void> build_rows<>(const RowWork&, const Definition&, const Declaration&);
 template Result<void> move_staged_rows<>(const RowWork&, const Definition&);
 template Result<void> erase_number<>(const RowWork&, std::uint64_t);

@@ -35,13 +35,18 @@ struct IndexEntry {
     }
 };
 
-KVILT_DECL std::vector<IndexEntry> only_entry(IndexEntry&& entry);
+// Everything below is a template only to save compile time: see schema/rewrite_rows.hpp.
+
+template <class = void>
+std::vector<IndexEntry> only_entry(IndexEntry&& entry);
 
 // Sorts one row's entries by key and removes duplicates.
-KVILT_DECL void sort_entries(std::vector<IndexEntry>& entries);
+template <class = void>
+void sort_entries(std::vector<IndexEntry>& entries);
 
 // The arguments for calls of RowCommit::change_entry(). The special member functions are out of line, so that a
 // translation unit that writes to a table does not instantiate the container.
+template <class = void>
 struct EntryChanges {
     struct Change {
         const CatalogueIndex* index;
@@ -49,17 +54,16 @@ struct EntryChanges {
         IndexEntry after;
     };
 
-    KVILT_DECL EntryChanges() noexcept;
-    KVILT_DECL ~EntryChanges();
+    EntryChanges() noexcept;
+    ~EntryChanges();
 
     // Pairs up a row's old and new entries in one index. Both lists must be sorted. Unchanged entries are included,
     // because they must be rewritten if the row's deadline moves.
-    KVILT_DECL void add(const CatalogueIndex& index, const std::vector<IndexEntry>& before,
-                        const std::vector<IndexEntry>& after);
+    void add(const CatalogueIndex& index, const std::vector<IndexEntry>& before, const std::vector<IndexEntry>& after);
 
     // Calls add() for each of table.unknown_indexes. `before` and `after` are stored rows.
-    KVILT_DECL Result<void> add_unknown(const Definition& table, std::optional<Bytes> before,
-                                        std::optional<Bytes> after, Bytes row_key);
+    Result<void> add_unknown(const Definition& table, std::optional<Bytes> before, std::optional<Bytes> after,
+                             Bytes row_key);
 
     std::vector<Change> list;
 };

@@ -9,20 +9,23 @@
 
 namespace kvilt::collections {
 
-KVILT_DECL std::vector<IndexEntry> only_entry(IndexEntry&& entry) {
+template <class>
+std::vector<IndexEntry> only_entry(IndexEntry&& entry) {
     std::vector<IndexEntry> entries;
     entries.push_back(std::move(entry));
     return entries;
 }
 
-KVILT_DECL void sort_entries(std::vector<IndexEntry>& entries) {
+template <class>
+void sort_entries(std::vector<IndexEntry>& entries) {
     std::sort(entries.begin(), entries.end(), [](const IndexEntry& a, const IndexEntry& b) { return a.key < b.key; });
     entries.erase(std::unique(entries.begin(), entries.end()), entries.end());
 }
 
 // Returns the value of a row's field, encoded as `shape`.
-inline std::optional<std::string> field_as(const Definition& table, const std::vector<Field>& fields,
-                                           std::string_view name, std::string_view shape) {
+template <class = void>
+std::optional<std::string> field_as(const Definition& table, const std::vector<Field>& fields, std::string_view name,
+                                    std::string_view shape) {
     const Field* const field = find_field(fields, name);
     return field != nullptr ? translate_field(field->part->text, field->value, shape)
                             : pinned_default(table.entry, table.entry.stage().first, name, shape);
@@ -30,8 +33,9 @@ inline std::optional<std::string> field_as(const Definition& table, const std::v
 
 // Returns the key encoding of an indexed field, or of each of its elements if it is multi-valued. Returns nothing if
 // encoding it requires code that only another program has.
-inline std::optional<std::vector<std::string>> key_parts_of(const Definition& table, const std::vector<Field>& fields,
-                                                            const typed::SchemaPart& member) {
+template <class = void>
+std::optional<std::vector<std::string>> key_parts_of(const Definition& table, const std::vector<Field>& fields,
+                                                     const typed::SchemaPart& member) {
     const IndexedName name(member.name);
     if (name.is_computed) return std::nullopt;
     const std::string type(member.text);
@@ -49,8 +53,9 @@ inline std::optional<std::vector<std::string>> key_parts_of(const Definition& ta
 }
 
 // Returns the sorted entries of a stored row, or none if there is no row.
-inline Result<std::vector<IndexEntry>> unknown_entries_of(const Definition& table, const UnknownIndex& unknown,
-                                                          std::optional<Bytes> row, Bytes row_key) {
+template <class = void>
+Result<std::vector<IndexEntry>> unknown_entries_of(const Definition& table, const UnknownIndex& unknown,
+                                                   std::optional<Bytes> row, Bytes row_key) {
     std::vector<IndexEntry> entries;
     if (!row) return entries;
     KVILT_TRY_ASSIGN(fields, table.history->fields_of(*row));
@@ -84,11 +89,14 @@ inline Result<std::vector<IndexEntry>> unknown_entries_of(const Definition& tabl
     return entries;
 }
 
-KVILT_DECL EntryChanges::EntryChanges() noexcept = default;
-KVILT_DECL EntryChanges::~EntryChanges() = default;
+template <class Unused>
+EntryChanges<Unused>::EntryChanges() noexcept = default;
+template <class Unused>
+EntryChanges<Unused>::~EntryChanges() = default;
 
-KVILT_DECL void EntryChanges::add(const CatalogueIndex& index, const std::vector<IndexEntry>& before,
-                                  const std::vector<IndexEntry>& after) {
+template <class Unused>
+void EntryChanges<Unused>::add(const CatalogueIndex& index, const std::vector<IndexEntry>& before,
+                               const std::vector<IndexEntry>& after) {
     auto next = after.begin();
     for (const IndexEntry& old : before) {
         while (next != after.end() && next->key < old.key) list.push_back({&index, {}, *next++});
@@ -97,8 +105,9 @@ KVILT_DECL void EntryChanges::add(const CatalogueIndex& index, const std::vector
     while (next != after.end()) list.push_back({&index, {}, *next++});
 }
 
-KVILT_DECL Result<void> EntryChanges::add_unknown(const Definition& table, std::optional<Bytes> before,
-                                                  std::optional<Bytes> after, Bytes row_key) {
+template <class Unused>
+Result<void> EntryChanges<Unused>::add_unknown(const Definition& table, std::optional<Bytes> before,
+                                               std::optional<Bytes> after, Bytes row_key) {
     for (const UnknownIndex& unknown : table.unknown_indexes) {
         KVILT_TRY_ASSIGN(old_entries, unknown_entries_of(table, unknown, before, row_key));
         KVILT_TRY_ASSIGN(new_entries, unknown_entries_of(table, unknown, after, row_key));

@@ -89,7 +89,7 @@ public:
                 commit.put(key, encoded);
             else
                 commit.erase(key);
-            EntryChanges changes;
+            EntryChanges<> changes;
             for (std::size_t n = 0; n < count; ++n)
                 if constexpr (multi_valued)
                     changes.add(table_->indexes()[n], before[n], after[n]);
@@ -97,7 +97,7 @@ public:
                     KVILT_TRY(commit.change_entry(current.entry, table_->indexes()[n], before[n], after[n]));
             KVILT_TRY(changes.add_unknown(current, stored, row ? std::optional<Bytes>(encoded) : std::nullopt,
                                           Bytes(key).substr(rows().size())));
-            for (const EntryChanges::Change& one : changes.list)
+            for (const auto& one : changes.list)
                 KVILT_TRY(commit.change_entry(current.entry, *one.index, one.before, one.after));
             [[maybe_unused]] auto sequence = sequence_in(backend, current);
             if constexpr (has_sequence)

@@ -78,10 +78,10 @@ private:
             set_tag(row, table_.tag);
             commit.put(staged_key, row);
         }
-        EntryChanges changes;
+        EntryChanges<> changes;
         for (std::size_t n = 0; n < after.size(); ++n)
             if (indexes_[n]->state == IndexState::building) changes.add(*indexes_[n], before[n], after[n]);
-        for (EntryChanges::Change& one : changes.list) {
+        for (auto& one : changes.list) {
             // Rewrite even an unchanged entry, because a cancelled upgrade may have erased it.
             if (one.before == one.after) one.before = {};
             KVILT_TRY(commit.change_entry(table_.entry, *one.index, one.before, one.after));
