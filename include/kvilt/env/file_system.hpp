@@ -151,13 +151,17 @@ public:
     virtual Result<void> close() = 0;
 };
 
-/// Holds the lock on a directory, acquired by FileSystem::lock(), until it is destroyed.
+/// Holds the lock on a directory, or a place in the queue for that lock, until it is destroyed. See FileSystem::lock()
+/// and FileSystem::queue_for_lock().
 class DirectoryLock {
 public:
     DirectoryLock() = default;
     DirectoryLock(const DirectoryLock&) = delete;
     DirectoryLock& operator=(const DirectoryLock&) = delete;
     virtual ~DirectoryLock() = default;
+
+    /// Returns true if this is a place in the queue, and an earlier place is still held. The default returns false.
+    virtual bool has_predecessor() const noexcept { return false; }
 };
 
 /// Selects the kind of lock that FileSystem::lock() takes.
@@ -252,6 +256,15 @@ public:
     /// @retval Errc::full There is no space for the lock file.
     /// @retval Errc::io Locking failed for another reason.
     virtual Result<std::unique_ptr<DirectoryLock>> lock(const std::string& directory, LockMode mode) = 0;
+    /// Takes the last place in the queue of stores that are waiting to lock `directory`.
+    ///
+    /// The queue is advisory: it only tells a waiting store when to call lock(), so that none of them starves. A place
+    /// must end with its process.
+    ///
+    /// @return The place, or null if there is no queue. The default returns null, and waiting stores then poll.
+    virtual std::unique_ptr<DirectoryLock> queue_for_lock([[maybe_unused]] const std::string& directory) {
+        return nullptr;
+    }
 
     /// Returns a file system that holds `directory` open, in the style of `openat`.
     ///

@@ -41,7 +41,9 @@ inline constexpr const char* node_format = "node";
 KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Formats& wanted);
 
 // Retries for up to `wait_us` while another store holds the lock. A killed process keeps its lock until the kernel has
-// finished tearing it down.
+// finished tearing it down. Waiting stores queue, so that a process that closes and reopens the store cannot starve the
+// others. A store that is not first in the queue still tries once per second and at its timeout, in case the process
+// ahead of it has been suspended.
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
                                                                  std::uint64_t wait_us);
 

@@ -45,12 +45,20 @@ KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Format
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
                                                                  std::uint64_t wait_us) {
     constexpr std::uint64_t pause_us = 1'000;
+    constexpr std::uint64_t out_of_turn_us = 1'000'000;
     const std::uint64_t begin_us = to_us(disk.environment.clock->monotonic_time());
-    for (;;) {
-        auto lock = disk.files->lock(disk.directory, mode);
-        if (lock || lock.error() != Errc::locked) return lock;
+    std::unique_ptr<DirectoryLock> place;
+    if (wait_us != 0) place = disk.files->queue_for_lock(disk.directory);
+    for (std::uint64_t tried_us = 0;;) {
         const std::uint64_t waited_us = to_us(disk.environment.clock->monotonic_time()) - begin_us;
-        if (waited_us >= wait_us) return lock;
+        const bool is_last_try = waited_us >= wait_us;
+        if (is_last_try || waited_us >= tried_us + out_of_turn_us || place == nullptr || !place->has_predecessor()) {
+            auto lock = disk.files->lock(disk.directory, mode);
+            if (lock || lock.error() != Errc::locked) return lock;
+            if (is_last_try && mode == LockMode::shared) lock.error().subject += ", or use kvilt::open_secondary()";
+            if (is_last_try) return lock;
+            tried_us = waited_us;
+        }
         disk.environment.clock->sleep_for(from_us(std::min(pause_us, wait_us - waited_us)));
     }
 }

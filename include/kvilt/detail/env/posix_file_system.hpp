@@ -34,6 +34,8 @@ public:
 
     KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock(const std::string& directory, LockMode mode) override;
 
+    KVILT_DECL std::unique_ptr<DirectoryLock> queue_for_lock(const std::string& directory) override;
+
     KVILT_DECL Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const override;
 
     // Returns `path` unchanged if the working directory's absolute path cannot be determined or accessed.

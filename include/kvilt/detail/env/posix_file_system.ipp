@@ -95,6 +95,10 @@ KVILT_DECL Result<std::unique_ptr<DirectoryLock>> PosixFileSystem::lock(const st
     return PosixDirectoryLock::acquire(std::move(descriptor), directory + "/LOCK", mode);
 }
 
+KVILT_DECL std::unique_ptr<DirectoryLock> PosixFileSystem::queue_for_lock(const std::string& directory) {
+    return std::unique_ptr<DirectoryLock>(new PosixLockTicket(open_at(directory, O_RDONLY | O_DIRECTORY)));
+}
+
 KVILT_DECL Result<std::unique_ptr<FileSystem>> PosixFileSystem::open_directory(const std::string& directory) const {
     detail::FileDescriptor descriptor = open_at(directory, O_RDONLY | O_DIRECTORY);
     if (!descriptor) return detail::os_failure("open_directory", directory, errno);

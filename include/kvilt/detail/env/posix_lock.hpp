@@ -6,6 +6,7 @@
 #include <kvilt/detail/env/posix_file.hpp>
 
 #include <algorithm>
+#include <ctime>
 #include <mutex>
 #include <new>
 #include <pthread.h>
@@ -65,6 +66,25 @@ private:
     LockMode mode_ = LockMode::shared;
     bool registered_ = false;
     bool wrote_id_ = false; // whether our process id is in LOCK
+};
+
+// A place in the queue for a directory's lock. It is a byte-range lock on the directory, at an offset equal to the time
+// of arrival, so one query finds out whether anyone arrived earlier. It needs no file and ends with its process. If the
+// file system does not support such locks, no place has a predecessor.
+class PosixLockTicket final : public DirectoryLock {
+public:
+    KVILT_DECL explicit PosixLockTicket(FileDescriptor directory) noexcept;
+    // Unlocks explicitly, for the same reason as PosixDirectoryLock.
+    KVILT_DECL ~PosixLockTicket() override;
+
+    KVILT_DECL bool has_predecessor() const noexcept override;
+
+private:
+    // Runs an fcntl() command on a byte range, and returns the resulting lock type, or F_UNLCK after an error.
+    KVILT_DECL int control(int command, short type, off_t start, off_t length) const noexcept;
+
+    FileDescriptor directory_;
+    off_t arrival_ns_ = 0;
 };
 
 } // namespace kvilt::detail

@@ -109,4 +109,26 @@ KVILT_DECL std::string PosixDirectoryLock::holder(bool by_readers) const {
     return text.empty() ? "another process" : "process " + text;
 }
 
+KVILT_DECL PosixLockTicket::PosixLockTicket(FileDescriptor directory) noexcept : directory_(std::move(directory)) {
+    timespec now{};
+    ::clock_gettime(CLOCK_MONOTONIC, &now);
+    arrival_ns_ = now.tv_sec * 1'000'000'000 + now.tv_nsec;
+    control(F_OFD_SETLK, F_RDLCK, arrival_ns_, 1);
+}
+
+KVILT_DECL PosixLockTicket::~PosixLockTicket() { control(F_OFD_SETLK, F_UNLCK, arrival_ns_, 1); }
+
+KVILT_DECL bool PosixLockTicket::has_predecessor() const noexcept {
+    return control(F_OFD_GETLK, F_WRLCK, 0, arrival_ns_) != F_UNLCK;
+}
+
+KVILT_DECL int PosixLockTicket::control(int command, short type, off_t start, off_t length) const noexcept {
+    struct flock range{};
+    range.l_type = type;
+    range.l_whence = SEEK_SET;
+    range.l_start = start;
+    range.l_len = length;
+    return ::fcntl(directory_.number(), command, &range) == -1 ? F_UNLCK : range.l_type;
+}
+
 } // namespace kvilt::detail
