@@ -547,3 +547,22 @@ TEST_CASE_TEMPLATE("a store and its hard-linked copy do not affect each other", 
     CHECK(copy.get("other").value() == "copied");
     CHECK(!open_at("original").get("other").value());
 }
+
+TEST_CASE("short-lived processes reclaim an erased range of a few large values in a large store") {
+    using S = test_stores::SharedTree; // its worker never gets to run
+    MemoryWorld world;
+    const S::Options options{.memtable = {.bytes_max = 4_MiB}, .table = {.file_bytes_max = 4_MiB}};
+    {
+        S store = open<S>(world, options);
+        for (int key = 10; key < 50; ++key) store.put(std::to_string(key), std::string(1_MiB, 'v')).value();
+        store.flush().value();
+    }
+    {
+        S store = open<S>(world, options);
+        store.erase_range(below("30")).value();
+        store.close().value();
+    }
+    const S store = open<S>(world, options);
+    CHECK(store.stats().table_bytes < 23_MiB);
+    CHECK(store.contains("30").value());
+}

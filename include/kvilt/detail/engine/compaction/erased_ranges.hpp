@@ -79,6 +79,14 @@ public:
         return waiting_bytes_ != 0 && waiting_bytes_ >= state_.active->log_bytes;
     }
 
+    // Estimates the SSTable bytes that the tombstones in the manifest cover. Overlapping tombstones count twice.
+    std::uint64_t droppable_bytes() const KVILT_REQUIRES(maintainer_lock) {
+        std::uint64_t bytes = 0;
+        for (const RangeTombstone& one : state_.manifest().state().range_tombstones)
+            bytes += state_.tables->covered_bytes(*state_.tables->current(), one);
+        return bytes;
+    }
+
     // Resets the estimate after an SSTable is added, since the tombstones may cover records in it.
     void examine_again() noexcept KVILT_REQUIRES(maintainer_lock) { examined_ = waiting_bytes_ = 0; }
 

@@ -200,10 +200,13 @@ public:
 
     // Compacts while the store is being opened, because a short-lived process abandons every compaction that it starts.
     // A small store is compacted until no work remains. A large store is compacted only if a level is far over its
-    // limit, so that long-lived processes rarely wait here. An unfinished job continues as regular maintenance.
+    // limit or range tombstones cover an eighth of its data, so that long-lived processes rarely wait here. An
+    // unfinished job continues as regular maintenance.
     Result<void> compact_overdue() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         constexpr std::size_t small_bytes = 32 << 20;
-        if (table_bytes() > small_bytes && !compaction_overdue()) return {};
+        if (table_bytes() > small_bytes && !compaction_overdue() &&
+            erased_ranges_.droppable_bytes() < table_bytes() / 8)
+            return {};
         std::size_t slices = 256; // budget for jobs that only reclaim space; covers a few files
         for (bool more = true; more && slices > 0;) {
             slices = compaction_overdue() ? slices + 2 : slices - 1;

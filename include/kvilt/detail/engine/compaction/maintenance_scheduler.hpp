@@ -319,7 +319,7 @@ private:
     {
         if (writer_.device_full()) return {}; // a flush would fail, and waste the rest of the active segment
         if constexpr (P::durable) {
-            if (writer_.memtable_full() || state_.log->fragmented()) {
+            if (writer_.memtable_full() || state_.log->fragmented() || maintainer_.flush_frees_space()) {
                 KVILT_TRY(writer_.freeze());
                 KVILT_TRY(maintainer_.flush_all());
                 maintainer_.release_spare_segments();

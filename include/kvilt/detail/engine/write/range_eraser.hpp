@@ -53,6 +53,9 @@ private:
     // often erase thousands of small ranges in a row, so small ranges are erased key by key. A range tombstone is
     // written only if it would cover more than max(range_tombstone_keys_min, number of live range tombstones) keys.
     static constexpr std::size_t range_tombstone_keys_min = 64;
+    // An LSM store also writes one if the values add up to this size. Compaction can tell how much data a range
+    // tombstone covers, but not how much a point tombstone does, and would leave a few large values on disk for long.
+    static constexpr std::size_t range_tombstone_bytes_min = 1_MiB;
 
     static CommitCursor begin(const State<P>& state) {
         CommitCursor now = CommitCursor::at(state.log->end());
@@ -76,7 +79,8 @@ private:
             auto scan =
                 engine.cursor({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}, {}, KeySpace::all);
             while (scan.next()) {
-                if (keys_.count() >= keys_max) return false;
+                if constexpr (P::tables) value_bytes_ += scan.value().size();
+                if (keys_.count() >= keys_max || value_bytes_ >= range_tombstone_bytes_min) return false;
                 keys_.add({.key = scan.key(), .cell = {.kind = Kind::tombstone}});
             }
             KVILT_TRY(scan.status());
@@ -117,6 +121,7 @@ private:
     std::vector<RangeTombstone> ranges_{};
     std::vector<CommitCursor> changes_{}; // one for each shard
     Batch keys_{};
+    std::size_t value_bytes_ = 0;
 };
 
 // Atomically erases every key covered by `ranges`, a batch that contains only range tombstones.
