@@ -52,7 +52,7 @@ struct Reason {
     std::string_view text;
 };
 
-inline constexpr Reason read_only{'a', "A snapshot is read-only."};
+inline constexpr Reason read_only{'a', "Snapshots and secondaries are read-only."};
 inline constexpr Reason in_transaction{
     'b', "The transaction is already running. To sync its commit, pass `{.sync = true}` to `transact`."};
 inline constexpr Reason no_common_order{

@@ -62,7 +62,7 @@ inline constexpr Text layers[] = {
     "front",
     "database",
     "collections",
-    "ring remote transfer salvage",
+    "ring remote transfer salvage secondary",
     "backup",
 };
 
@@ -92,7 +92,7 @@ inline bool is_above_layers(Text header) {
 
 // Generic code sees a slot only through its concept. These headers compose stores or read files, so they name policies.
 inline bool may_name_policies(Text header) {
-    return header.starts_with("ring/") || one_of(area_of(header), {"remote", "salvage"});
+    return header.starts_with("ring/") || one_of(area_of(header), {"remote", "salvage", "secondary"});
 }
 
 inline bool may_include(Text header, Text other) {

@@ -25,13 +25,15 @@ struct DatabaseOptions {
     /// It caps the memtable at a twelfth of the budget. SSTables are read through the kernel's page cache, which the
     /// budget does not cover.
     std::size_t memory_bytes_max = 0;
-    /// If true, opens the store for reading only. This fails with Errc::locked while a writer has the store open.
+    /// If true, opens the store for reading only. This fails with Errc::locked while a writer has the store open,
+    /// and keeps writers from opening it. To read concurrently with a writer, use open_secondary().
     bool read_only = false;
     /// If true, creates the store if it does not exist. Ignored if `read_only` is set.
     bool create = true;
     /// If true, opening fails with Errc::exists if the store already exists. The check and the creation are atomic.
     bool error_if_exists = false;
     /// How long to wait for another store to release the directory lock. By default, opening fails immediately.
+    /// Waiting stores get the lock in the order of their arrival.
     Duration lock_timeout{};
     /// The file system, clock and executor to use, or null for the system's. They must outlive the database.
     ///

@@ -149,6 +149,26 @@ public:
         if constexpr (offers(Capability::files)) return detail::BackendAccess::backend(self()).resume();
     }
 
+    /// Advances a secondary to the writer's current state, like RocksDB's `TryCatchUpWithPrimary()`.
+    ///
+    /// Later reads, including those of maps and tables that are already open, see every commit that had been
+    /// acknowledged when the call began. Existing scans, snapshots and transactions keep their earlier state. The call
+    /// does not block readers. If the store has changed, it costs as much as open_secondary(); otherwise it only reads
+    /// the ends of a few files. After an error, the secondary keeps its previous state.
+    ///
+    /// @return true if the state was replaced; false if the store's files have not changed, or if this Database is not
+    ///     a secondary and is therefore always current.
+    /// @retval Errc::incompatible The directory now holds a different store.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The errors of open_secondary(): Errc::not_found, Errc::corruption, Errc::unavailable, Errc::io.
+    [[nodiscard]] Answer<bool> refresh() {
+        static_assert(offers(Capability::type_erased),
+                      "kvilt: only a secondary needs refresh(). To read a store while another process writes to it, "
+                      "use kvilt::open_secondary() from <kvilt/secondary.hpp>.");
+        KVILT_TRY(detail::BackendAccess::check(self()));
+        if constexpr (offers(Capability::type_erased)) return detail::BackendAccess::backend(self()).owner().refresh();
+    }
+
     /// Makes all acknowledged writes durable, then releases the store's files, locks and connections.
     ///
     /// The store is closed even if the call returns an error, unless that error is Errc::invalid_argument. Later

@@ -2,6 +2,7 @@
 #include <kvilt/dual_store.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/monitoring.hpp>
+#include <kvilt/secondary.hpp>
 
 #include <doctest/doctest.h>
 
@@ -38,6 +39,34 @@ struct OfDualStore : conformance::Fixture<Engine, DualStore<Engine, Engine>> {
     DualStore<Engine, Engine> both = write_to_both(store, second).value();
 };
 
+template <class Value, class S>
+std::string name_of_collection(const collections::Rows<Value, S>& rows) {
+    struct Named : collections::Rows<Value, S> {
+        std::string name() const { return this->collection_->program().name; }
+    };
+    return Named{rows}.name();
+}
+
+struct OfSecondary : conformance::Fixture<Engine, SecondaryOf<Engine>> {
+    using Fixture::Fixture;
+    static constexpr bool writes = false;
+
+    Engine& writer() { return store; }
+    const auto& reader() {
+        follower.refresh().value();
+        return follower;
+    }
+    Engine& owner_of_collections() { return store; }
+    template <class C>
+    auto in(const C& collection) {
+        reader();
+        return C::open(follower, name_of_collection(collection)).value();
+    }
+
+    SecondaryOf<Engine> follower =
+        open_secondary<Engine>(detail::BackendAccess::backend(store).disk().directory).value();
+};
+
 } // namespace
 
 TEST_CASE("a single engine passes the conformance suite") {
@@ -68,6 +97,18 @@ TEST_CASE("a snapshot passes the conformance suite") {
                                                      {Operation::erase_range, read_only},
                                                      {Operation::sync, read_only},
                                                      {Operation::transact, read_only}}));
+}
+
+TEST_CASE("a secondary passes the conformance suite") {
+    const TemporaryDirectory directory;
+    using conformance::read_only;
+    test_all(Suite<OfSecondary>("`SecondaryOf`", opener<Engine>(directory),
+                                {{Operation::put, read_only},
+                                 {Operation::compare_and_set, read_only},
+                                 {Operation::apply, read_only},
+                                 {Operation::erase_range, read_only},
+                                 {Operation::sync, read_only},
+                                 {Operation::transact, read_only}}));
 }
 
 TEST_CASE("a transaction passes the conformance suite") {

@@ -95,6 +95,8 @@ public:
 
     virtual void hold_back_writers(std::chrono::steady_clock::duration expected) = 0;
     virtual Result<bool> try_commit(const WriteOptions& options) = 0;
+
+    std::shared_ptr<const void> keeps_open{}; // in a secondary, the state that the transaction reads
 };
 
 // Owns a store. Maintenance calls that do not apply to the store are no-ops, except for checkpoint() and
@@ -116,6 +118,7 @@ public:
     virtual Result<void> checkpoint(const std::string& directory) = 0;
     virtual void wait_for_checkpoint() = 0;
     virtual Stats stats() const = 0;
+    virtual Result<bool> refresh() { return false; } // only a secondary can fall behind
 
     virtual Result<void> check_may_close() const = 0;
     virtual void stop_events() noexcept = 0;

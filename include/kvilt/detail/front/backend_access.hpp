@@ -37,6 +37,11 @@ struct BackendAccess {
     static Result<void> close(S& store) {
         return store.backend_.close();
     }
+    // Gives a moved-from store a new backend.
+    template <class S, class Backend>
+    static void adopt(S& store, std::unique_ptr<Backend> backend) {
+        store.backend_ = decltype(store.backend_)(std::move(backend));
+    }
     // Returns a reference for handles that may outlive the store. It is not open if the store was closed or moved from.
     template <class S>
     static auto ref(S& store) noexcept {

@@ -1,0 +1,158 @@
+// Definitions for frozen_files.hpp.
+#pragma once
+
+#include <kvilt/detail/secondary/frozen_files.hpp>
+
+#include <algorithm>
+#include <cerrno>
+
+namespace kvilt::secondary {
+
+// All mappings of a file share its copy. Recovery changes only the links between records, which no checksum covers.
+class CopyMapping final : public Mapping {
+public:
+    explicit CopyMapping(std::shared_ptr<FileCopy> copy) : copy_(std::move(copy)) {}
+
+    char* data() const noexcept override { return copy_->memory.data(); }
+    std::size_t bytes() const noexcept override { return copy_->bytes; }
+    bool advise(Advice, std::size_t, std::size_t) const noexcept override { return false; }
+
+private:
+    std::shared_ptr<FileCopy> copy_;
+};
+
+class FrozenFile final : public File {
+public:
+    FrozenFile(CapturedFile file, std::string path) : file_(std::move(file)), path_(std::move(path)) {}
+
+    Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const override {
+        if (file_.table != nullptr) return file_.table->read_at(offset, to, count);
+        const Bytes contents(file_.copy->memory.data(), file_.copy->bytes);
+        return contents.copy(to, count, std::min<std::size_t>(offset, contents.size()));
+    }
+    std::size_t read_cached_at(std::uint64_t offset, char* to, std::size_t count) const noexcept override {
+        return file_.table != nullptr ? file_.table->read_cached_at(offset, to, count) : 0;
+    }
+    Result<std::uint64_t> size() const override {
+        if (file_.table != nullptr) return file_.table->size();
+        return file_.copy->bytes;
+    }
+    Result<std::unique_ptr<Mapping>> map(MapMode mode) override {
+        if (mode == MapMode::write) return FrozenFiles::refuse(path_);
+        if (file_.table != nullptr) return file_.table->map(mode);
+        return std::unique_ptr<Mapping>(new CopyMapping(file_.copy));
+    }
+    Result<void> close() override { return {}; }
+
+    Result<void> write_at(std::uint64_t, Bytes) override { return FrozenFiles::refuse(path_); }
+    Result<void> sync() override { return FrozenFiles::refuse(path_); }
+    Result<void> resize(std::uint64_t) override { return FrozenFiles::refuse(path_); }
+    Result<void> reserve(std::uint64_t) override { return FrozenFiles::refuse(path_); }
+
+private:
+    CapturedFile file_;
+    std::string path_;
+};
+
+KVILT_DECL Result<std::unique_ptr<FrozenFiles>> FrozenFiles::take(FileSystem& live,
+                                                                  const std::vector<std::string>& directories) {
+    constexpr int attempts_max = 1'000;
+    std::unique_ptr<FrozenFiles> frozen(new FrozenFiles(std::make_shared<Shared>(Shared{live})));
+    Shared& shared = *frozen->shared_;
+    for (const std::string& path : directories) shared.directories.emplace_back(live, path);
+    for (int attempts = 0; attempts < attempts_max; ++attempts) {
+        const Result<bool> copied = frozen->attempt();
+        if (copied == false) continue;
+        KVILT_TRY_ASSIGN(unchanged, frozen->manifests_unchanged());
+        if (!unchanged) continue; // any error may have been caused by the change
+        if (!copied) return std::unexpected(copied.error());
+        for (DirectoryCopy& directory : shared.directories) KVILT_TRY(directory.finish(shared.files));
+        return frozen;
+    }
+    return failure(Errc::unavailable, "read a live store",
+                   directories.front() + " changes its files faster than they can be read: try again, or give the "
+                                         "writer a larger memtable");
+}
+
+KVILT_DECL Result<bool> FrozenFiles::attempt() {
+    std::vector<DirectoryCopy>& directories = shared_->directories;
+    Result<void> read; // all are read even after an error, because manifests_unchanged() compares all of them
+    for (DirectoryCopy& directory : directories)
+        if (auto one = directory.read_manifest(); read) read = std::move(one);
+    KVILT_TRY(std::move(read));
+    bool catalogue_changed = false;
+    for (DirectoryCopy& directory : directories) {
+        KVILT_TRY(directory.open_tables());
+        KVILT_TRY_ASSIGN(copied, directory.copy_log());
+        catalogue_changed |= copied.change_catalogue;
+    }
+    if (directories.size() == 1) return true;
+    for (const DirectoryCopy& directory : directories) {
+        if (catalogue_changed) break;
+        KVILT_TRY_ASSIGN(later, directory.probe_log());
+        catalogue_changed = later.change_catalogue;
+    }
+    return !catalogue_changed;
+}
+
+KVILT_DECL Result<bool> FrozenFiles::manifests_unchanged() const {
+    for (const DirectoryCopy& directory : shared_->directories) {
+        KVILT_TRY_ASSIGN(unchanged, directory.manifest_unchanged());
+        if (!unchanged) return false;
+    }
+    return true;
+}
+
+KVILT_DECL Result<bool> FrozenFiles::is_current() const {
+    for (const DirectoryCopy& directory : shared_->directories) {
+        KVILT_TRY_ASSIGN(later, directory.probe_log());
+        if (later.any) return false;
+    }
+    return manifests_unchanged(); // last, because a flush may have removed the new frames before the probe
+}
+
+KVILT_DECL bool FrozenFiles::is_frozen(const std::string& path) const {
+    const std::size_t slash = path.rfind('/');
+    const auto holds_it = [&](const DirectoryCopy& one) { return one.path() == Bytes(path).substr(0, slash); };
+    if (std::none_of(shared_->directories.begin(), shared_->directories.end(), holds_it)) return false;
+    for (const char* start : {"CURRENT", "CLOCK", "HISTORY", "history-", "log-", "manifest-", "table-"})
+        if (Bytes(path).substr(slash + 1).starts_with(start)) return true;
+    return false;
+}
+
+KVILT_DECL Result<std::unique_ptr<File>> FrozenFiles::open(const std::string& path, OpenMode mode) {
+    if (mode != OpenMode::read) return refuse(path);
+    if (!is_frozen(path)) return shared_->live.open(path, mode);
+    const auto found = shared_->files.find(path);
+    if (found == shared_->files.end()) return failure(Errc::not_found, "open", path, ENOENT);
+    return std::unique_ptr<File>(new FrozenFile(found->second, path));
+}
+
+KVILT_DECL Result<bool> FrozenFiles::exists(const std::string& path) const {
+    if (!is_frozen(path)) return shared_->live.exists(path);
+    return shared_->files.contains(path);
+}
+
+KVILT_DECL Result<std::vector<std::string>> FrozenFiles::list(const std::string& directory) const {
+    if (!is_frozen(directory + "/CURRENT")) return shared_->live.list(directory);
+    std::vector<std::string> names;
+    for (const auto& [path, file] : shared_->files)
+        if (path.starts_with(directory) && path.rfind('/') == directory.size())
+            names.push_back(path.substr(directory.size() + 1));
+    return names;
+}
+
+KVILT_DECL Result<std::unique_ptr<DirectoryLock>> FrozenFiles::lock(const std::string& directory, LockMode mode) {
+    if (mode != LockMode::shared || !is_frozen(directory + "/CURRENT")) return refuse(directory);
+    return std::make_unique<DirectoryLock>();
+}
+
+KVILT_DECL Result<std::unique_ptr<FileSystem>> FrozenFiles::open_directory(const std::string&) const {
+    return std::unique_ptr<FileSystem>(new FrozenFiles(shared_));
+}
+
+KVILT_DECL std::unexpected<Error> FrozenFiles::refuse(const std::string& path) {
+    return failure(Errc::read_only, "write", path + " belongs to a store that is open as a secondary");
+}
+
+} // namespace kvilt::secondary

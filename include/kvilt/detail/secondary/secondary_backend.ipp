@@ -1,0 +1,116 @@
+// Definitions for secondary_backend.hpp.
+#pragma once
+
+#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/secondary/secondary_backend.hpp>
+
+namespace kvilt::secondary {
+
+// A cursor that keeps its generation open.
+class GenerationCursor final : public detail::AnyCursor {
+public:
+    GenerationCursor(std::shared_ptr<const Generation> generation, std::unique_ptr<detail::AnyCursor> cursor) noexcept
+        : generation_(std::move(generation)), cursor_(std::move(cursor)) {}
+
+    void seek(Bytes target) override { cursor_->seek(target); }
+    bool next() override { return cursor_->next() && show_entry(); }
+    bool prev() override { return cursor_->prev() && show_entry(); }
+    Result<void> status() const override { return cursor_->status(); }
+    Cell cell() override { return cursor_->cell(); }
+
+private:
+    bool show_entry() noexcept {
+        key = cursor_->key;
+        value = cursor_->value;
+        return true;
+    }
+
+    std::shared_ptr<const Generation> generation_;
+    std::unique_ptr<detail::AnyCursor> cursor_; // destroyed first
+};
+
+// Hashes the catalogue's entries. An unordered store has no indexes, so its handles need not notice changes.
+inline Result<std::uint64_t> hash_catalogue(const detail::AnyOwner& store) {
+    std::uint64_t hash = 0;
+    if (!store.actual.has(Capability::ordered_keys)) return hash;
+    const auto add = [&](Bytes value) { hash = checksum64(value, hash); };
+    KVILT_TRY(store.view_newest(map_catalogue_key, detail::Callback<Bytes>::to(add)));
+    const std::unique_ptr<detail::AnyCursor> entries(
+        store.shard_cursor(store.shard_index(map_catalogue_key), prefix(collections::entry_key_prefix), nullptr));
+    while (entries->next()) add(entries->value);
+    KVILT_TRY(entries->status());
+    return hash;
+}
+
+KVILT_DECL Result<std::shared_ptr<const Generation>> Primary::open_generation(const Generation* previous) const {
+    KVILT_TRY_ASSIGN(files, FrozenFiles::take(*environment.files, directories));
+    if (previous != nullptr && previous->files->identity() != files->identity())
+        return failure(Errc::incompatible, "refresh",
+                       directories.front() + " now holds a different store: open a new secondary");
+    Environment frozen = environment;
+    frozen.files = files.get();
+    KVILT_TRY_ASSIGN(store, open(frozen));
+    KVILT_TRY_ASSIGN(hash, hash_catalogue(*store));
+    return std::make_shared<const Generation>(Generation{std::move(files), std::move(store), hash});
+}
+
+KVILT_DECL SecondaryBackend::SecondaryBackend(Start&& start)
+    : AnyOwner(this, start.first->store->actual), primary_(std::move(start.primary)), newest_(std::move(start.first)) {}
+
+KVILT_DECL Result<bool> SecondaryBackend::refresh() {
+    const std::lock_guard refreshing(refreshing_);
+    const std::shared_ptr<const Generation> previous = newest(); // released after mutex_, because closing it is slow
+    KVILT_TRY_ASSIGN(is_current, previous->files->is_current());
+    if (is_current) return false;
+    KVILT_TRY_ASSIGN(next, primary_.open_generation(previous.get()));
+    const auto in_use = collections::CollectionsInUse::at(collections_in_use_);
+    const std::lock_guard lock(mutex_);
+    if (next->catalogue_hash != previous->catalogue_hash) in_use->invalidate();
+    newest_ = std::move(next);
+    return true;
+}
+
+KVILT_DECL detail::AnyCursor* SecondaryBackend::cursor(Range&& range, const void* snapshot, KeySpace keys) const {
+    const Point at = point(snapshot);
+    std::unique_ptr<detail::AnyCursor> inner(at.generation->store->cursor(std::move(range), at.snapshot, keys));
+    return new GenerationCursor(at.generation, std::move(inner));
+}
+
+KVILT_DECL detail::AnyCursor* SecondaryBackend::shard_cursor(std::size_t shard, Range&& range,
+                                                             const void* snapshot) const {
+    const Point at = point(snapshot);
+    std::unique_ptr<detail::AnyCursor> inner(at.generation->store->shard_cursor(shard, std::move(range), at.snapshot));
+    return new GenerationCursor(at.generation, std::move(inner));
+}
+
+// The generation never changes, but its own snapshot is still needed, because it fixes the time for TTLs.
+KVILT_DECL const void* SecondaryBackend::take_snapshot() const {
+    auto taken = std::make_unique<Point>(Point{newest()});
+    taken->snapshot = taken->generation->store->take_snapshot();
+    return taken.release();
+}
+
+KVILT_DECL void SecondaryBackend::release_snapshot(const void* snapshot) const noexcept {
+    const std::unique_ptr<const Point> taken(static_cast<const Point*>(snapshot));
+    taken->generation->store->release_snapshot(taken->snapshot);
+}
+
+KVILT_DECL detail::AnyTransaction* SecondaryBackend::begin_transaction() {
+    std::shared_ptr<const Generation> generation = newest();
+    detail::AnyTransaction* const transaction = generation->store->begin_transaction();
+    transaction->keeps_open = std::move(generation);
+    return transaction;
+}
+
+KVILT_DECL std::shared_ptr<const Generation> SecondaryBackend::newest() const noexcept {
+    const std::lock_guard lock(mutex_);
+    return newest_;
+}
+
+KVILT_DECL std::unexpected<Error> SecondaryBackend::refuse(const char* operation) const {
+    return failure(Errc::read_only, operation,
+                   primary_.directories.front() + " is open as a secondary, which only reads: use open() instead");
+}
+
+} // namespace kvilt::secondary

@@ -1,0 +1,131 @@
+// open_secondary(), which reads a store while another process writes to it.
+// docs/guides/processes.md
+#pragma once
+
+#include <kvilt/database.hpp>
+#include <kvilt/detail/secondary/secondary_backend.hpp>
+#include <kvilt/env/posix.hpp>
+
+#include <concepts>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+namespace kvilt {
+
+/// @cond
+namespace secondary {
+
+// Returns `wanted` if the store has it, and otherwise a capability that every handle has.
+template <class S>
+consteval Capability if_provided(Capability wanted) {
+    return detail::BackendIn<S>::provides.has(wanted) ? wanted : Capability::embedded;
+}
+
+// Opens a secondary. open(environment) returns a Result of the read-only store, which must convert to a Handle.
+template <class Handle, class Open>
+Result<Handle> start(Primary primary, Open open) {
+    using Access = detail::BackendAccess;
+    const auto erase = [](Handle&& store) {
+        const auto kept = std::make_shared<Handle>(std::move(store));
+        return std::shared_ptr<detail::AnyOwner>(kept, &Access::backend(*kept).owner());
+    };
+    // A handle can only be constructed from a store, so the first generation's handle is reused for the secondary.
+    std::optional<Handle> handle;
+    primary.open = [&](const Environment& frozen) -> Result<std::shared_ptr<detail::AnyOwner>> {
+        KVILT_TRY_ASSIGN(store, open(frozen));
+        return erase(std::move(handle.emplace(std::move(store))));
+    };
+    KVILT_TRY_ASSIGN(first, primary.open_generation(nullptr));
+    primary.open = [open, erase](const Environment& frozen) -> Result<std::shared_ptr<detail::AnyOwner>> {
+        KVILT_TRY_ASSIGN(store, open(frozen));
+        return erase(std::move(store));
+    };
+    SecondaryBackend::Start state{std::move(primary), std::move(first)};
+    Access::adopt(*handle, std::make_unique<detail::BackendIn<Handle>>(std::in_place_type<SecondaryBackend>, state));
+    return std::move(*handle);
+}
+
+} // namespace secondary
+/// @endcond
+
+/// The type that open_secondary() returns for a store of type `S`: a BasicDatabase that can read everything `S` can.
+template <class S>
+using SecondaryOf = BasicDatabase<
+    secondary::if_provided<S>(Capability::ordered_keys), secondary::if_provided<S>(Capability::ordered_placement),
+    secondary::if_provided<S>(Capability::durable), secondary::if_provided<S>(Capability::threads_many),
+    secondary::if_provided<S>(Capability::expires), Capability::snapshots, Capability::conditional_batches>;
+
+/// Opens the Database in `directory` for reading, even if another process has it open for writing.
+///
+/// The result is a *secondary*, similar to RocksDB's secondary instance. It takes no lock and writes no file, so it
+/// never delays a writer. It contains every commit that had been acknowledged when the call began, and no partial
+/// commit. It keeps that state until you call Maintenance::refresh(). Writes fail with Errc::read_only.
+///
+/// The call copies the write-ahead log (WAL) into memory and replays it, so its time and memory grow with the writer's
+/// memtables. It needs one file descriptor per SSTable. The SSTables that the writer deletes keep their disk space
+/// until the secondary is refreshed or closed. See docs/guides/processes.md.
+///
+/// @param directory The directory that holds the store's files.
+/// @param options The options of the database. `read_only`, `create` and `lock_timeout` are ignored.
+/// @retval Errc::not_found No store exists in `directory`.
+/// @retval Errc::incompatible The files were written with different policies or by a newer version of kvilt.
+/// @retval Errc::corruption A file is damaged or missing. The activity of a writer never causes this error.
+/// @retval Errc::unavailable The writer flushed, compacted or reopened the store during each of 1,000 attempts.
+/// @retval Errc::invalid_option An option is out of range.
+/// @retval Errc::io A file operation failed.
+template <std::same_as<Database> S = Database>
+[[nodiscard]] Result<S> open_secondary(const std::string& directory, DatabaseOptions options = {}) {
+    const Environment environment = options.environment != nullptr ? *options.environment : Environment::system();
+    const std::string path = environment.files->absolute(directory);
+    options.read_only = true;
+    return secondary::start<S>({environment, {path}}, [path, options](const Environment& frozen) {
+        DatabaseOptions chosen = options;
+        chosen.environment = &frozen;
+        return S::open(path, chosen);
+    });
+}
+
+/// Opens a store of type `S` as a secondary: `kvilt::open_secondary<MyStore>("bank")`.
+///
+/// This overload behaves like the one for Database. With log::Buffered or log::None, it sees only the commits that have
+/// reached a file. In a sharded store, a cross-shard batch is visible completely or not at all. However, if separate
+/// commits go to different shards while the call is running, the secondary may see a later one without an earlier one.
+///
+/// @tparam S The writer's type of store. It must be on disk and must not be replicated.
+/// @tparam Handle The type of the result. Pass Database if `S` has all the capabilities of a Database.
+/// @param directory The directory that holds the store's files.
+/// @param options The store's options. `partition` must match the writer's. `read_only`, `create` and `lock_timeout`
+///     are ignored.
+/// @param environment The file system, clock and executor to use. These must outlive the secondary.
+/// @retval other The errors of the overload for Database: Errc::not_found, Errc::incompatible, Errc::corruption,
+///     Errc::unavailable, Errc::invalid_option, Errc::io.
+template <class S, class Handle = SecondaryOf<S>>
+[[nodiscard]] Result<Handle> open_secondary(const std::string& directory, typename S::Options options = {},
+                                            const Environment& environment = Environment::system()) {
+    constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
+    constexpr bool local = on_disk && !S::template has<Capability::replicated>;
+    static_assert(local, "kvilt: open_secondary() needs an on-disk store without replication, because it reads the "
+                         "files of a single writer.");
+    if constexpr (local) {
+        FileSystem& files = *environment.files;
+        const std::string path = files.absolute(directory);
+        options.read_only = true;
+        KVILT_TRY(S::Composition::validate(options));
+        secondary::Primary primary{environment, {path}};
+        if constexpr (S::template has<Capability::sharded>) {
+            const typename S::Composition::Partition::Map map(options.partition);
+            for (const auto& node : map.nodes()) {
+                const std::string shard = path + "/shard-" + std::to_string(primary.directories.size() - 1);
+                primary.directories.push_back(node.directory.empty() ? shard : files.absolute(node.directory));
+            }
+        }
+        return secondary::start<Handle>(
+            std::move(primary), [path, options](const Environment& frozen) { return S::open(path, options, frozen); });
+    } else {
+        std::unreachable();
+    }
+}
+
+} // namespace kvilt

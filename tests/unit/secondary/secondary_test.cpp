@@ -1,0 +1,294 @@
+// Tests secondaries on a simulated disk, where the writer can act between any two of the reader's system calls.
+#include <kvilt/map.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../from_environment.hpp"
+#include "numbered_commits.hpp"
+#include <random>
+
+using namespace kvilt;
+using namespace std::chrono_literals;
+
+namespace {
+
+namespace commits = numbered_commits;
+
+template <class S>
+struct SimulatedWriter {
+    S open() { return S::open("store", commits::small_files<S>(), environment).value(); }
+
+    void step() {
+        const auto choice = random() % 40;
+        if (choice == 0) store.compact().value();
+        if (choice == 1) store.close().value();
+        if (choice == 1 || choice == 2) {
+            static_cast<void>(S(std::move(store)));
+            store = open();
+        }
+        for (auto count = random() % 12; count > 0; --count, ++acknowledged)
+            commits::commit(store, acknowledged + 1).value();
+        world.run_pending();
+    }
+
+    MemoryWorld world{};
+    Environment environment = world.environment();
+    S store = open();
+    std::mt19937_64 random{test_seed()};
+    int acknowledged = 0;
+};
+
+struct WriterAndSecondary {
+    Database open() { return Database::open("store", {.environment = &environment}).value(); }
+    Result<Database> follow() { return open_secondary("store", {.environment = &environment}); }
+    void reopen() {
+        writer.close().value();
+        writer = open();
+    }
+    std::string file_named(const char* start) {
+        const auto names = world.files().list("store").value();
+        return "store/" + *std::ranges::find_if(names, [&](const auto& name) { return name.starts_with(start); });
+    }
+
+    MemoryWorld world{};
+    Environment environment = world.environment();
+    Database writer = open();
+    Database reader = follow().value();
+};
+
+struct Parcel {
+    int id = 0;
+    int zone = 0;
+};
+using Parcels = Table<Parcel, PrimaryKey<&Parcel::id>, kvilt::Index<&Parcel::zone>>;
+using UnindexedParcels = Table<Parcel, PrimaryKey<&Parcel::id>>;
+
+struct LabelledParcel {
+    int id = 0;
+    int zone = 0;
+    std::string label{};
+};
+
+} // namespace
+
+// In RocksDB, a reader that races with a compaction reports a missing file or corruption:
+// https://github.com/facebook/rocksdb/issues/12469, https://github.com/HarperFast/rocksdb-js/issues/812
+TEST_CASE_TEMPLATE("a secondary sees whole commits when the writer acts between its system calls", S, DefaultStore,
+                   commits::Shards, commits::Log) {
+    SimulatedWriter<S> writer;
+    auto reader = commits::follow<S>("store", writer.environment).value();
+    for (std::uint64_t round = 0; round < 40 + shortened(600); ++round) {
+        writer.step();
+        const int before = writer.acknowledged;
+        const auto period = 2 + writer.random() % 60;
+        int steps_left = 6;
+        bool is_writing = false;
+        writer.world.on_call([&](const Call&) {
+            if (is_writing || steps_left == 0 || writer.random() % period != 0) return;
+            --steps_left;
+            is_writing = true;
+            writer.step();
+            is_writing = false;
+        });
+        const auto refreshed = reader.refresh();
+        writer.world.on_call({});
+        refreshed.value();
+        REQUIRE(commits::check_prefix(reader) >= before);
+    }
+}
+
+TEST_CASE_TEMPLATE("a secondary sees whole commits at every system call of the writer", S, DefaultStore,
+                   commits::Shards, commits::Log) {
+    SimulatedWriter<S> writer;
+    auto reader = commits::follow<S>("store", writer.environment).value();
+    bool is_reading = false;
+    std::uint64_t calls = 0;
+    std::string first_problem;
+    writer.world.on_call([&](const Call& call) {
+        if (is_reading || !call.done || ++calls % crash_every() != 0 || !first_problem.empty()) return;
+        is_reading = true;
+        try { // the hook may run inside a destructor
+            reader.refresh().value();
+            if (commits::check_prefix(reader) < writer.acknowledged) first_problem = "stale at " + call.path;
+        } catch (const Exception& error) {
+            first_problem = error.what();
+        } catch (...) {
+            first_problem = "partial commit at " + call.path;
+        }
+        is_reading = false;
+    });
+    for (int step = 0; step < 80; ++step) writer.step();
+    writer.world.on_call({});
+    CHECK(first_problem == "");
+    CHECK(calls > 100);
+}
+
+// https://github.com/facebook/rocksdb/issues/14444, https://github.com/facebook/rocksdb/issues/15051
+TEST_CASE_FIXTURE(WriterAndSecondary, "a value that a secondary read from the WAL does not hide a flushed one") {
+    writer.put("key", "old").value();
+    CHECK(reader.refresh().value());
+    CHECK(reader.get("key").value() == "old");
+    CHECK(!reader.refresh().value());
+    writer.put("key", "new").value();
+    writer.flush().value();
+    CHECK(reader.get("key").value() == "old");
+    CHECK(reader.refresh().value());
+    CHECK(reader.get("key").value() == "new");
+    CHECK(reader.verify().value() > 0);
+    CHECK(!writer.refresh().value());
+}
+
+// https://github.com/facebook/rocksdb/issues/7815, https://github.com/facebook/rocksdb/issues/12821
+TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary follows new maps across several new manifests") {
+    CHECK(Map<int, int>::open_existing(reader, "0").error() == Errc::not_found);
+    for (int number = 0; number < 3; ++number) {
+        Map<int, int>::open(writer, std::to_string(number)).value().put(1, number).value();
+        if (number != 2) writer.flush().value();
+        reopen();
+    }
+    reader.refresh().value();
+    for (int number = 0; number < 3; ++number)
+        CHECK(Map<int, int>::open(reader, std::to_string(number)).value().get(1).value() == number);
+}
+
+// RocksDB's secondary has no snapshots for iterators: https://github.com/facebook/rocksdb/issues/11021
+TEST_CASE_FIXTURE(WriterAndSecondary, "scans and snapshots and transactions keep their state across a refresh") {
+    auto written = Map<int, int>::open(writer, "map").value();
+    for (int key = 0; key < 3; ++key) written.put(key, 1).value();
+    writer.flush().value();
+    reader.refresh().value();
+    auto map = Map<int, int>::open(reader, "map").value();
+    const auto overwrite = [&](int value) {
+        for (int key = 0; key < 3; ++key) written.put(key, value).value();
+        writer.compact().value();
+        CHECK(reader.refresh().value());
+    };
+
+    int sum = 0;
+    for (const auto& [key, value] : map.scan()) {
+        overwrite(2);
+        sum += value;
+    }
+    CHECK(sum == 3);
+
+    const auto snapshot = reader.snapshot();
+    overwrite(3);
+    CHECK(snapshot.in(map).get(0).value() == 2);
+    for (const auto& [key, value] : snapshot.in(map).scan()) CHECK(value == 2);
+
+    const auto read_twice = [&](auto& t) -> Result<int> {
+        const int first = *t.in(map).get(0).value();
+        overwrite(4);
+        return first + *t.in(map).get(1).value();
+    };
+    CHECK(transact(reader, read_twice).value() == 6);
+    CHECK(map.get(0).value() == 4);
+
+    reader.close().value();
+    CHECK(snapshot.in(map).get(0).error() == Errc::closed);
+    CHECK(reader.refresh().error() == Errc::closed);
+}
+
+TEST_CASE_FIXTURE(WriterAndSecondary, "a table in a secondary notices a new schema and a dropped index") {
+    Parcels::open(writer, "parcels").value().put({1, 7}).value();
+    reader.refresh().value();
+    auto parcels = Parcels::open(reader, "parcels").value();
+
+    Table<LabelledParcel, PrimaryKey<&LabelledParcel::id>>::open(writer, "parcels").value().put({2, 7, "x"}).value();
+    reader.refresh().value();
+    CHECK(parcels.by<&Parcel::zone>(7).count().value() == 2);
+    CHECK(parcels.get(2).value()->zone == 7);
+
+    UnindexedParcels::open(writer, "parcels").value().drop_index({"zone"}).value();
+    reader.refresh().value();
+    CHECK(parcels.by<&Parcel::zone>(7).count().error() == Errc::incompatible);
+    CHECK(parcels.get(1).value()->zone == 7);
+}
+
+TEST_CASE("a secondary never sees an index of a sharded table without its entries") {
+    bool drops = false;
+    SUBCASE("while it is built") {}
+    SUBCASE("while it is dropped") { drops = true; }
+    for (std::uint64_t moment = 1, calls = 1; calls >= moment; moment += 7) {
+        SimulatedWriter<commits::Shards> writer;
+        Database db = std::move(writer.store);
+        for (int id = 0; id < 9; ++id) UnindexedParcels::open(db, "parcels").value().put({id, 7}).value();
+        if (drops) Parcels::open(db, "parcels").value();
+        calls = 0;
+        writer.world.on_call([&](const Call&) {
+            if (++calls != moment) return;
+            if (drops)
+                UnindexedParcels::open(db, "parcels").value().drop_index({"zone"}).value();
+            else
+                Parcels::open(db, "parcels").value();
+        });
+        auto reader = commits::follow<commits::Shards>("store", writer.environment);
+        writer.world.on_call({});
+        if (const auto parcels = Parcels::open(reader.value(), "parcels"))
+            CHECK(parcels->by<&Parcel::zone>(7).count().value() == 9);
+        else
+            CHECK(parcels.error() == Errc::read_only);
+    }
+}
+
+// https://github.com/facebook/rocksdb/issues/10433, https://github.com/facebook/rocksdb/pull/8313
+TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary writes no file and rejects writes") {
+    writer.put("key", "value", {.expires_in = 1h}).value();
+    const auto changes = [&] {
+        return world.calls(CallKind::write) + world.calls(CallKind::resize) + world.calls(CallKind::lock) +
+               world.calls(CallKind::remove) + world.calls(CallKind::rename);
+    };
+    const std::uint64_t before = changes();
+    reader.refresh().value();
+    CHECK(reader.put("key", "other").error().message().contains("open as a secondary"));
+    CHECK(reader.compact().error() == Errc::read_only);
+    CHECK(Map<int, int>::open(reader, "new").error() == Errc::read_only);
+    CHECK(transact(reader, [](auto& t) { return t.put("key", "other"); }).error() == Errc::read_only);
+    CHECK(reader.get("key").value() == "value");
+    world.clock().sleep_for(2h);
+    CHECK(!reader.get("key").value());
+    reader.close().value();
+    CHECK(changes() == before);
+    const auto locked = Database::open("store", {.read_only = true, .environment = &environment});
+    CHECK(locked.error().message().contains("open_secondary()"));
+}
+
+TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary reports real damage and keeps its state") {
+    writer.put("key", "flushed").value();
+    writer.flush().value();
+    reader.refresh().value();
+    for (int n = 0; n < 3; ++n) writer.put("key", "logged", {.sync = true}).value();
+    std::string log;
+    const auto names = world.files().list("store").value();
+    for (const std::string& name : names)
+        if (world.contents("store/" + name).value().contains("logged")) log = "store/" + name;
+
+    SUBCASE("in a synced frame") { world.flip(log, 100, 1).value(); }
+    SUBCASE("in a segment header") { world.flip(log, 20, 1).value(); }
+    SUBCASE("in the manifest") { world.flip(file_named("manifest-"), 20, 1).value(); }
+    SUBCASE("a lost SSTable") { world.files().remove(file_named("table-")).value(); }
+    CHECK(follow().error() == Errc::corruption);
+    static_cast<void>(reader.refresh());
+    CHECK(reader.get("key").value() == "flushed");
+}
+
+TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary survives every failed read and refuses a different store") {
+    for (std::uint64_t call = 1;; ++call) {
+        writer.put("key", call).value();
+        world.inject({.call = call});
+        const auto refreshed = reader.refresh();
+        world.clear_faults();
+        if (refreshed.has_value()) break;
+        CHECK(reader.get<std::uint64_t>("key").value().value_or(0) == call - 1);
+        CHECK(reader.refresh().value());
+    }
+    writer.close().value();
+    remove_tree(world.files(), "store").value();
+    CHECK(reader.refresh().error() == Errc::not_found);
+    writer = open();
+    CHECK(reader.refresh().error() == Errc::incompatible);
+    CHECK(reader.contains("key").value());
+}
