@@ -96,9 +96,6 @@ function(kvilt_test_executable name)
     if("${ARGN}" MATCHES "/unit/allocations/")
         target_sources(${name} PRIVATE unit/allocations/allocations.cpp)
     endif()
-    if("${ARGN}" MATCHES "/unit/tool/frozen_files_test")
-        target_sources(${name} PRIVATE ${CMAKE_SOURCE_DIR}/examples/tool/frozen_files.cpp)
-    endif()
     if(NOT name MATCHES "^remote") # remote tests spend most of their time in the servers
         add_dependencies(behaviour_tests ${name})
     endif()
@@ -134,7 +131,7 @@ endfunction()
 # executable named after it.
 set(unit_groups
     "store=backend|backup|database|engine|expiry|feed|front|monitoring|salvage|shards|transfer"
-    "store=codec/alternatives|codec/time|tool/frozen_files"
+    "store=codec/alternatives|codec/time|secondary"
     "store=collections/multi_valued|collections/sequence"
     "ring=allocations/ring_hot_path|transfer/dual_store"
     "collections=txn"

@@ -21,8 +21,8 @@ public:
     using Router = kvilt::cluster::Router<P, StoredPartition>;
 
     static kvilt::Result<std::unique_ptr<Store>> open(const std::string& directory, const Formats& formats,
-                                                      const StoredPartition::Options& partition, Access access) {
-        const kvilt::Environment& environment = kvilt::Environment::system();
+                                                      const StoredPartition::Options& partition, Access access,
+                                                      const kvilt::Environment& environment) {
         kvilt::engine::EngineOptions<P> options{
             .read_only = access == Access::read, .create = false, .formats = formats};
         auto store = std::make_unique<EngineStore>();

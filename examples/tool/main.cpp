@@ -3,7 +3,6 @@
 #include <kvilt/version.hpp>
 
 #include "commands.hpp"
-#include "frozen_files.hpp"
 #include <CLI/CLI.hpp>
 #include <functional>
 #include <iostream>
@@ -154,9 +153,7 @@ int run(int count, char** words) {
     const kvilt::Result<void> done = typed.chosen();
     std::cout.flush();
     if (done && std::cout) return 0;
-    std::cerr << "kvilt: "
-              << (done ? "cannot write to standard output" : tool::FrozenFiles::with_real_paths(done.error().reason()))
-              << '\n';
+    std::cerr << "kvilt: " << (done ? "cannot write to standard output" : done.error().reason()) << '\n';
     return failed;
 }
 

@@ -1,13 +1,14 @@
 // Opens a store after working out its policies from the manifest.
 #include <kvilt/detail/engine/manifest.hpp>
+#include <kvilt/detail/secondary/frozen_files.hpp>
 #include <kvilt/detail/table/format.hpp>
 #include <kvilt/env/posix.hpp>
 
-#include "frozen_files.hpp"
 #include "store.hpp"
 #include <algorithm>
 #include <charconv>
 #include <iostream>
+#include <sys/resource.h>
 
 namespace tool {
 
@@ -83,6 +84,19 @@ Result<void> check_writable(kvilt::FileSystem& files, const std::string& directo
     return refuse(Errc::incompatible, directory + " keeps history for a change feed, so the tool cannot write to it");
 }
 
+// Captures the files of a store that another process has open.
+Result<std::unique_ptr<kvilt::secondary::FrozenFiles>> freeze(kvilt::FileSystem& files, const std::string& directory) {
+    if (rlimit limit{}; ::getrlimit(RLIMIT_NOFILE, &limit) == 0) { // every SSTable needs an open descriptor
+        limit.rlim_cur = limit.rlim_max;
+        ::setrlimit(RLIMIT_NOFILE, &limit);
+    }
+    std::vector<std::string> directories{directory};
+    KVILT_TRY_ASSIGN(names, files.list(directory));
+    for (const std::string& name : names)
+        if (name.starts_with("shard-")) directories.push_back(directory + "/" + name);
+    return kvilt::secondary::FrozenFiles::take(files, directories);
+}
+
 } // namespace
 
 Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& directory, const Formats& formats) {
@@ -112,21 +126,19 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access acce
     const std::string directory = files.absolute(given);
     KVILT_TRY_ASSIGN(there, files.exists(directory));
     if (!there) return refuse(Errc::not_found, directory + " does not exist");
-    auto store = open_files(directory, access);
+    auto store = open_files(directory, access, kvilt::Environment::system());
     if (store || store.error() != Errc::locked || access != Access::read) return store;
     const std::string& holder = store.error().subject;
     std::cerr << "kvilt: " << holder.substr(0, holder.rfind(": "))
               << "; reading a snapshot of the data written so far\n";
-    for (int attempts = 5;; --attempts) { // retry: a copy of a live store can look corrupt
-        KVILT_TRY_ASSIGN(frozen, FrozenFiles::take(directory));
-        store = open_files(frozen->directory(), access);
-        if (store) (*store)->frozen_ = std::move(frozen);
-        if (store || store.error() != Errc::corruption || attempts == 0) return store;
-    }
+    KVILT_TRY_ASSIGN(frozen, freeze(files, directory));
+    kvilt::Environment environment = kvilt::Environment::system();
+    environment.files = frozen.get();
+    return open_files(directory, access, environment);
 }
 
-Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, Access access) {
-    const kvilt::Environment& environment = kvilt::Environment::system();
+Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, Access access,
+                                                 const kvilt::Environment& environment) {
     kvilt::FileSystem& files = *environment.files;
     KVILT_TRY_ASSIGN(lock, files.lock(directory, kvilt::LockMode::shared)); // keeps writers from replacing the manifest
     const auto manifest = kvilt::engine::Manifest::read(environment, directory);
@@ -139,7 +151,7 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
         return refuse(Errc::incompatible, directory + " belongs to a replicated store (" + replication +
                                               "). No single node has the authoritative data, so read it from your "
                                               "program, and use kvilt::Backups to back it up");
-    KVILT_TRY_ASSIGN(shards, find_shards(files, directory, formats));
+    KVILT_TRY_ASSIGN(shards, find_shards(*kvilt::Environment::system().files, directory, formats));
     const StoredPartition::Options partition{format_of(formats, "partition layout"), shards};
     if (access != Access::read) KVILT_TRY(check_writable(files, directory, formats, partition, access));
     const bool tables = format_of(formats, "table") != "none";
@@ -147,7 +159,8 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
         return one.first == kvilt::engine::expiry_format || one.first == kvilt::engine::range_tombstone_format;
     });
     if (access != Access::read) lock = nullptr; // the engine takes its own lock
-    KVILT_TRY_ASSIGN(store, (tables ? open_with_tables : open_without_tables)(directory, formats, partition, access));
+    KVILT_TRY_ASSIGN(
+        store, (tables ? open_with_tables : open_without_tables)(directory, formats, partition, access, environment));
     store->formats_ = manifest->state().formats;
     store->shards_ = shards;
     return store;

@@ -28,8 +28,9 @@ kvilt::Result<double> speed_of(std::uint64_t count, Act act) {
 } // namespace
 
 kvilt::Result<std::unique_ptr<Store>> open_with_tables(const std::string& directory, const Formats& formats,
-                                                       const StoredPartition::Options& partition, Access access) {
-    return StoreWithTables::open(directory, formats, partition, access);
+                                                       const StoredPartition::Options& partition, Access access,
+                                                       const kvilt::Environment& environment) {
+    return StoreWithTables::open(directory, formats, partition, access, environment);
 }
 
 kvilt::Result<Speeds> measure_speeds(const std::string& directory, std::uint64_t rows, std::size_t value_bytes) {

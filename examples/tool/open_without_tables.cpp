@@ -6,6 +6,7 @@
 kvilt::Result<std::unique_ptr<tool::Store>> tool::open_without_tables(const std::string& directory,
                                                                       const Formats& formats,
                                                                       const StoredPartition::Options& partition,
-                                                                      Access access) {
-    return EngineStore<kvilt::table::None>::open(directory, formats, partition, access);
+                                                                      Access access,
+                                                                      const kvilt::Environment& environment) {
+    return EngineStore<kvilt::table::None>::open(directory, formats, partition, access, environment);
 }

@@ -5,6 +5,7 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/result.hpp>
+#include <kvilt/env/environment.hpp>
 
 #include "stored_partition.hpp"
 #include <cstdint>
@@ -77,7 +78,7 @@ public:
     // Reads and verifies every file. Returns the number of bytes checked.
     virtual kvilt::Result<std::uint64_t> verify() const = 0;
     virtual DiskUse disk_use() const = 0;
-    // `location` is the store's real absolute path. It is needed because the tool may be reading a temporary copy.
+    // `location` is the store's real absolute path. It identifies the store in the list of backups.
     virtual kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to, const std::string& location) = 0;
 
     // Applies the batch atomically. Requires Access::write.
@@ -89,9 +90,9 @@ public:
     virtual kvilt::Result<void> close() = 0;
 
 private:
-    static kvilt::Result<std::unique_ptr<Store>> open_files(const std::string& directory, Access access);
+    static kvilt::Result<std::unique_ptr<Store>> open_files(const std::string& directory, Access access,
+                                                            const kvilt::Environment& environment);
 
-    std::shared_ptr<void> frozen_{}; // the temporary copy, if another process has the store open
     Formats formats_{};
     std::size_t shards_ = 0;
 };
@@ -110,8 +111,10 @@ kvilt::Result<Speeds> measure_speeds(const std::string& directory, std::uint64_t
 // These functions open a store with and without SSTables, respectively (see engine_store.hpp). `partition.shards` is 0
 // if the store is not sharded.
 kvilt::Result<std::unique_ptr<Store>> open_with_tables(const std::string& directory, const Formats& formats,
-                                                       const StoredPartition::Options& partition, Access access);
+                                                       const StoredPartition::Options& partition, Access access,
+                                                       const kvilt::Environment& environment);
 kvilt::Result<std::unique_ptr<Store>> open_without_tables(const std::string& directory, const Formats& formats,
-                                                          const StoredPartition::Options& partition, Access access);
+                                                          const StoredPartition::Options& partition, Access access,
+                                                          const kvilt::Environment& environment);
 
 } // namespace tool
