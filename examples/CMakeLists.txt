@@ -76,6 +76,7 @@ add_dependencies(examples example_store_in_one_file)
 
 add_subdirectory(leveldb)
 add_subdirectory(issue_tracker)
+add_subdirectory(build_cache)
 add_subdirectory(tool)
 
 option(KVILT_BUILD_DEMO "Build examples/package_index" ON)
