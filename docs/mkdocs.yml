@@ -85,6 +85,8 @@ nav:
       - Schema migration (change a struct): guides/schema_migrations.md
       - Bulk loading: guides/bulk_load.md
       - Change feed (CDC): guides/change_feed.md
+      - Several processes: guides/processes.md
+      - A build cache: guides/build_cache.md
       - The Database class: guides/database.md
       - Choosing policies: guides/choosing_policies.md
       - Examples: guides/examples.md
