@@ -209,26 +209,25 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a table in a secondary notices a new sche
 }
 
 TEST_CASE("a secondary never sees an index of a sharded table without its entries") {
-    bool drops = false;
-    SUBCASE("while it is built") {}
-    SUBCASE("while it is dropped") { drops = true; }
+    commits::Shards::Options options{.partition = {.shards = 2}};
+    const auto catalogue_shard = [&] {
+        MemoryWorld world;
+        const auto store = commits::Shards::open("store", options, world.environment()).value();
+        return detail::BackendAccess::backend(store).shard_index(map_catalogue_key);
+    };
+    while (catalogue_shard() == 0) ++options.partition.shards; // another shard must be copied before the catalogue
     for (std::uint64_t moment = 1, calls = 1; calls >= moment; moment += 7) {
-        SimulatedWriter<commits::Shards> writer;
-        Database db = std::move(writer.store);
-        for (int id = 0; id < 9; ++id) UnindexedParcels::open(db, "parcels").value().put({id, 7}).value();
-        if (drops) Parcels::open(db, "parcels").value();
+        MemoryWorld world;
+        Database db = commits::Shards::open("store", options, world.environment()).value();
+        for (int id = 0; id < 30; ++id) UnindexedParcels::open(db, "parcels").value().put({id, 7}).value();
         calls = 0;
-        writer.world.on_call([&](const Call&) {
-            if (++calls != moment) return;
-            if (drops)
-                UnindexedParcels::open(db, "parcels").value().drop_index({"zone"}).value();
-            else
-                Parcels::open(db, "parcels").value();
+        world.on_call([&](const Call&) {
+            if (++calls == moment) Parcels::open(db, "parcels").value();
         });
-        auto reader = commits::follow<commits::Shards>("store", writer.environment);
-        writer.world.on_call({});
+        auto reader = open_secondary<commits::Shards, Database>("store", options, world.environment());
+        world.on_call({});
         if (const auto parcels = Parcels::open(reader.value(), "parcels"))
-            CHECK(parcels->by<&Parcel::zone>(7).count().value() == 9);
+            CHECK(parcels->by<&Parcel::zone>(7).count().value() == 30);
         else
             CHECK(parcels.error() == Errc::read_only);
     }

@@ -82,9 +82,9 @@ KVILT_DECL Result<void> DirectoryCopy::read_manifest() {
         // If parsing fails, manifest_unchanged() needs these earlier bytes to tell damage from a concurrent edit.
         KVILT_TRY_ASSIGN(before, read_manifest_file(0));
         manifest_ = std::move(before);
-        KVILT_TRY_ASSIGN(parsed, engine::Manifest::read({.files = files_}, path_));
-        state_ = parsed.state();
-        applied_ = static_cast<std::uint32_t>(parsed.bytes());
+        KVILT_TRY_ASSIGN(manifest, engine::Manifest::read({.files = files_}, path_));
+        state_ = manifest.state();
+        applied_ = static_cast<std::uint32_t>(manifest.bytes());
     }
     KVILT_TRY_ASSIGN(rest, read_manifest_file(kept));
     manifest_.resize(kept);
