@@ -216,10 +216,11 @@ TEST_CASE("a secondary never sees an index of a sharded table without its entrie
         return detail::BackendAccess::backend(store).shard_index(map_catalogue_key);
     };
     while (catalogue_shard() == 0) ++options.partition.shards; // another shard must be copied before the catalogue
-    for (std::uint64_t moment = 1, calls = 1; calls >= moment; moment += 7) {
+    for (std::uint64_t moment = 1, calls = 1; calls >= moment; moment += 3) {
         MemoryWorld world;
         Database db = commits::Shards::open("store", options, world.environment()).value();
-        for (int id = 0; id < 30; ++id) UnindexedParcels::open(db, "parcels").value().put({id, 7}).value();
+        // A single row in varying shards. The index entries of several rows would be one atomic cross-shard batch.
+        UnindexedParcels::open(db, "parcels").value().put({static_cast<int>(moment), 7}).value();
         calls = 0;
         world.on_call([&](const Call&) {
             if (++calls == moment) Parcels::open(db, "parcels").value();
@@ -227,7 +228,7 @@ TEST_CASE("a secondary never sees an index of a sharded table without its entrie
         auto reader = open_secondary<commits::Shards, Database>("store", options, world.environment());
         world.on_call({});
         if (const auto parcels = Parcels::open(reader.value(), "parcels"))
-            CHECK(parcels->by<&Parcel::zone>(7).count().value() == 30);
+            CHECK(parcels->by<&Parcel::zone>(7).count().value() == 1);
         else
             CHECK(parcels.error() == Errc::read_only);
     }
