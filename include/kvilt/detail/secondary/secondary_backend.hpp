@@ -78,6 +78,9 @@ public:
 
     std::shared_ptr<void>& collections_in_use() override { return collections_in_use_; }
     Result<std::uint64_t> verify() const override { return newest()->store->verify(); }
+    Result<std::uint64_t> approximate_size(const Range& range) const override {
+        return newest()->store->approximate_size(range);
+    }
     Stats stats() const override { return newest()->store->stats(); }
     Result<void> sync() override { return {}; }
     void wait_for_checkpoint() override {}
@@ -102,6 +105,7 @@ public:
     Result<Deadline> deadline_of(const ExpiringWriteOptions&) override { return refuse("write"); }
     Result<void> flush() override { return refuse("flush"); }
     Result<void> compact() override { return refuse("compact"); }
+    Result<void> compact_range(const Range&) override { return refuse("compact"); }
     Result<void> resume() override { return refuse("resume"); }
     Result<void> checkpoint(const std::string&) override { return refuse("checkpoint"); }
 
