@@ -136,6 +136,11 @@ Program program_of(int version, S& store, Table table) {
         if (kind == Write::update) return table.update(id, [&](Row& old) { old = row; });
         if (kind == Write::erase) return changed(table.erase(id));
         if (kind == Write::clear) return changed(table.clear());
+        if (id % 2 == 0) {
+            KVILT_TRY_ASSIGN(t, kvilt::begin_transaction(store));
+            t.in(table).put(row);
+            return changed(t.commit());
+        }
         return changed(kvilt::transact(store, [&](kvilt::Transaction<S>& t) { t.in(table).put(row); }));
     };
     program.result = [](const Fields& written, const Fields& stored) {

@@ -75,6 +75,36 @@ void abort_a_transaction(kvilt::Database& db) {
     expect(!paid && std::holds_alternative<Declined>(paid.error()), "a transaction can abort with a custom error");
 }
 
+// A parser calls these functions one at a time, so the import cannot be written as a single function.
+class Importer {
+public:
+    explicit Importer(kvilt::Database& db) : db_(db), prices_(Prices::open(db, "prices").value()) {}
+
+    void on_begin() { transaction_ = kvilt::begin_transaction(db_).value(); }
+    void on_price(const std::string& item, int cents) { transaction_.in(prices_).put(item, cents); }
+    void on_syntax_error() { transaction_.rollback(); }
+    kvilt::Result<void> on_end() { return transaction_.commit({.sync = true}); }
+
+private:
+    using Prices = kvilt::Map<std::string, int>;
+
+    kvilt::Database& db_;
+    Prices prices_;
+    kvilt::Transaction<kvilt::Database> transaction_; // rolls back if it is still open when destroyed
+};
+
+void use_an_explicit_transaction(kvilt::Database& db) {
+    const auto prices = kvilt::Map<std::string, int>::open(db, "prices").value();
+    Importer importer(db);
+    importer.on_begin();
+    importer.on_price("tea", 300);
+    importer.on_syntax_error();
+    importer.on_begin();
+    importer.on_price("jam", 450);
+    importer.on_end().value();
+    expect(!prices.get("tea").value() && prices.get("jam").value() == 450, "only the committed import is stored");
+}
+
 int main() {
     std::filesystem::remove_all("site"); // left over from an earlier run
     auto db = kvilt::Database::open("site").value();
@@ -82,4 +112,5 @@ int main() {
     use_a_map(db);
     use_a_ttl(db);
     abort_a_transaction(db);
+    use_an_explicit_transaction(db);
 }

@@ -85,7 +85,6 @@ struct detail::TransactionMonitor<cluster::MonitoredBackend<Local>> {
     Result<bool> reported(Result<bool> committed) const { return backend_.reported(std::move(committed)); }
 
 private:
-    detail::HookDeferral deferral_{}; // destroyed last
     Backend& backend_;
     typename Backend::Span span_;
 };

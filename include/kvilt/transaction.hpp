@@ -8,12 +8,14 @@
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
 #include <kvilt/detail/txn/transaction_outcome.hpp>
+#include <kvilt/detail/txn/transaction_state.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/front/writes.hpp>
 
 #include <algorithm>
 #include <bit>
 #include <concepts>
+#include <memory>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -36,6 +38,8 @@ struct TransactionOptions {
 // Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanHoldTransactions {
+    static_assert(!collections::is_transaction<S>,
+                  "kvilt: transactions cannot be nested. Pass the open transaction to the code that needs one.");
     static_assert(!S::template has<Capability::replicated>,
                   "kvilt: a replicated store has no transactions, because it cannot write several keys atomically. Use "
                   "a store without replication, or pass the context from fetch() to put().");
@@ -48,17 +52,26 @@ struct CanHoldTransactions {
 };
 /// @endcond
 
-/// One attempt of a transaction. transact() creates it and passes it to your function.
+/// A serializable transaction on a store of type `S`. transact() passes one to your function, and begin_transaction()
+/// returns one that you commit yourself.
 ///
 /// The operations are inherited from Reads and Writes. Reads see a snapshot taken at the first read, plus the
-/// transaction's own writes. Writes are buffered until the commit. Scans, snapshots, maps and tables obtained from the
-/// transaction fail with Errc::closed once the attempt ends. A transaction must be used by only one thread.
+/// transaction's own writes. Writes are buffered until the commit.
 ///
 /// To call a member template such as `t.get<long>("count")`, declare the parameter as `kvilt::Transaction<Bank>& t`.
 /// With `auto& t`, C++ requires you to write `t.template get<long>("count")`.
-template <class S>
+///
+/// **Lifetime.** A transaction can be moved but not copied. Its scans, snapshots, maps and tables remain valid when the
+/// transaction or its store is moved. Once the transaction has ended, its operations and theirs fail with Errc::closed.
+/// Destroying an open transaction, or closing or destroying its store, rolls it back. A forked child process cannot
+/// commit a transaction that it has inherited.
+///
+/// **Thread safety.** Only one thread at a time may use a transaction and its handles, but it does not have to be the
+/// thread that began the transaction.
+template <class S = Database>
 class Transaction : CanHoldTransactions<S>, public Reads<Transaction<S>>, public Writes<Transaction<S>> {
     using Backend = typename collections::BackendOf<S>::Transaction;
+    using State = detail::TransactionState<Backend>;
 
 public:
     /// True if the underlying store has the given capability.
@@ -71,35 +84,89 @@ public:
     /// The result of put() and erase().
     using PutResult = Result<void>;
 
-    /// Begins an attempt on `store`. Applications call transact() instead.
-    explicit Transaction(S& store) : kept_(detail::BackendAccess::backend(store)) {}
-    /// Transactions cannot be copied or moved.
-    Transaction(const Transaction&) = delete;
-    /// Transactions cannot be assigned.
-    Transaction& operator=(const Transaction&) = delete;
+    /// Creates a transaction that is not open. Assign it the result of begin_transaction().
+    Transaction() = default;
+    /// Takes over the transaction of `other`, which is then no longer open.
+    Transaction(Transaction&& other) noexcept = default;
+    /// Rolls back this transaction if it is open, and takes over the transaction of `other`.
+    Transaction& operator=(Transaction&& other) noexcept = default;
+
+    /// @cond
+    // `owned` keeps the state of an explicit transaction alive. It is null inside transact().
+    explicit Transaction(State& state, std::shared_ptr<void> owned = nullptr) noexcept
+        : backend_(state.owner.ref()), state_(&state), owned_(std::move(owned)) {}
+    /// @endcond
+
+    // ---- ending an explicit transaction
+
+    /// Returns true until the transaction is committed, rolled back or moved from, or its store is closed.
+    [[nodiscard]] bool is_open() const noexcept { return check_usable().has_value(); }
+
+    /// Applies the buffered writes atomically, unless something that the transaction read has changed since.
+    ///
+    /// The transaction ends whether or not the commit succeeds, except in the cases listed as misuse below. A
+    /// transaction without writes never conflicts. With `{.sync = true}`, the commit is durable against power loss when
+    /// the call returns. If an earlier write of this transaction failed, commit() writes nothing and returns that
+    /// error.
+    ///
+    /// @retval Errc::conflict Another write changed data that the transaction read, a value that it read has expired,
+    ///     or the schema of a collection that it wrote has changed. Nothing is written. Begin a new transaction and
+    ///     repeat the reads and writes.
+    /// @retval Errc::invalid_argument The writes exceed 2 GiB in total. Also returned for misuse, which leaves the
+    ///     transaction open: calling commit() inside transact() on the same store, or from the callback of this
+    ///     transaction's view() or view_many().
+    /// @retval Errc::closed The transaction is not open.
+    /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    [[nodiscard]] Result<void> commit(const WriteOptions& options = {}) {
+        KVILT_TRY(check_may_end("commit"));
+        KVILT_TRY(detail::RunningTransaction::check_none(backend_->store(), "commit", "commit it afterwards"));
+        const detail::HookDeferral deferral;                    // event hooks run after the transaction has ended
+        const std::shared_ptr<void> ending = std::move(owned_); // ends it even if the commit throws
+        KVILT_TRY_ASSIGN(committed, state_->commit(options));
+        if (committed) return {};
+        return detail::commit_conflicts();
+    }
+
+    /// Discards the buffered writes and ends the transaction. The destructor does the same.
+    ///
+    /// It is safe to ignore the result: an error means that the transaction has already ended, or that it can no longer
+    /// commit.
+    ///
+    /// @retval Errc::invalid_argument The transaction belongs to transact(), or rollback() was called from the callback
+    ///     of this transaction's view() or view_many(). The transaction stays open, but its commit will fail.
+    /// @retval Errc::closed The transaction is not open.
+    Result<void> rollback() {
+        KVILT_TRY(keep_error(check_may_end("roll back")));
+        owned_.reset();
+        return {};
+    }
 
     // ---- collections of this store
 
     /// Returns a view of a map or table that reads and writes within this transaction: `t.in(links).put("k3x", link)`.
     ///
-    /// If a write through the view fails, nothing is committed, and transact() returns that error unless your function
-    /// returns an error of its own. The one exception is Errc::exists from Table::put_if_absent() or Table::update(),
-    /// which the function can handle and still commit.
+    /// If a write through the view fails, nothing is committed. commit() returns that error, and so does transact()
+    /// unless your function returns an error of its own. The one exception is Errc::exists from Table::put_if_absent()
+    /// or Table::update(), which you can handle and still commit.
     ///
-    /// @throws Exception With Errc::invalid_argument if the collection belongs to a different store.
+    /// @throws Exception With Errc::invalid_argument if the collection belongs to a different store, or with
+    ///     Errc::closed if the transaction is not open.
     template <class Collection>
     [[nodiscard]] auto in(const Collection& collection) {
-        return detail::CollectionAccess::in_transaction(collection, *this, kept_.store(), error_);
+        check_usable().value();
+        return detail::CollectionAccess::in_transaction(collection, *this, state_->backend.store(), state_->error);
     }
 
     // ---- the store's own keys
 
     /// Buffers a write of `value` under `key`. See Writes::put().
     ///
-    /// It is safe to ignore the result: if the call fails, transact() commits nothing and returns the error.
+    /// It is safe to ignore the result: if the call fails, the commit writes nothing and returns the error.
     ///
     /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables, or the value exceeds
     ///     1 GiB.
+    /// @retval Errc::closed The transaction is not open.
     /// @retval other The first use of a TTL updates the manifest, which can fail with Errc::read_only, Errc::full or
     ///     Errc::io.
     template <class Value>
@@ -109,37 +176,65 @@ public:
     /// Buffers the removal of `key`. As with put(), it is safe to ignore the result.
     ///
     /// @retval Errc::invalid_argument The key exceeds 64 KiB or is reserved for maps and tables.
+    /// @retval Errc::closed The transaction is not open.
     Result<void> erase(KeyView key, const EraseOptions& options = {}) {
         return Writes<Transaction>::erase(key, options);
     }
-
-    /// @cond
-    // Called by transact(). Returns false if another commit has changed something that this attempt read.
-    Result<bool> commit(const TransactionOptions& options) {
-        if (error_) return detail::take_error(*error_);
-        return kept_.try_commit({.sync = options.sync});
-    }
-    /// @endcond
 
 private:
     friend struct detail::BackendAccess;
     friend class Writes<Transaction>;
 
-    // There is nothing to check here: the store cannot be closed during a transaction, and transact() has already
-    // checked for a fork.
-    static Result<void> check_usable() { return {}; }
-    static Result<void> check_not_forked() { return {}; }
+    Result<void> check_usable() const {
+        KVILT_TRY(backend_.check());
+        return state_->owner.creator().check_is_current();
+    }
+    Result<void> check_not_forked() const { return check_usable(); }
+
+    Result<void> check_may_end(const char* operation) {
+        KVILT_TRY(check_usable());
+        if (owned_ == nullptr) return keep_error(Result<void>(detail::ended_inside_transact(operation)));
+        if (detail::RunningCallback::exists_for(&state_->backend)) return detail::ended_by_callback(operation);
+        return {};
+    }
 
     template <class T>
     Result<T> keep_error(Result<T> result) {
-        if (!result && !error_) error_ = result.error();
+        if (!result && backend_.is_open() && !state_->error) state_->error = result.error();
         return result;
     }
 
-    Backend kept_;
-    detail::BackendOwner<Backend> backend_{kept_}; // BackendAccess finds the backend through this member
-    std::optional<Error> error_{};
+    detail::BackendRef<Backend> backend_{};
+    State* state_ = nullptr; // valid only while backend_ is open
+    std::shared_ptr<void> owned_{};
 };
+
+/// Begins an explicit transaction, for code that cannot be written as the function of transact().
+///
+///     auto t = kvilt::begin_transaction(bank).value();
+///     t.in(accounts).put(1, ann);
+///     t.commit().value(); // without this, the destructor rolls back
+///
+/// The transaction is as serializable and atomic as one run by transact(), but it is never retried: after a conflict,
+/// Transaction::commit() fails with Errc::conflict. It holds no locks, so any number of transactions can be open, even
+/// on one thread. Reads and writes that do not go through the transaction are not part of it, and take effect
+/// immediately. From its first read until it ends, a transaction holds a snapshot, which delays space reclamation.
+///
+/// @retval Errc::invalid_argument This thread is inside transact() on the same store.
+/// @retval Errc::closed The store is closed, or was opened before the process forked.
+template <class S>
+[[nodiscard]] Result<Transaction<S>> begin_transaction(S& store) {
+    using Backend = collections::BackendOf<Transaction<S>>;
+    using State = detail::TransactionState<Backend>;
+    KVILT_TRY(detail::BackendAccess::check(store));
+    auto& backend = detail::BackendAccess::backend(store);
+    KVILT_TRY(detail::RunningTransaction::check_none(detail::identity_of(backend), "begin transaction",
+                                                     "use the transaction that is already running"));
+    auto* const lease =
+        new detail::Lease<State>(detail::BackendAccess::lifetime(store), [&] { return State(std::in_place, backend); });
+    std::shared_ptr<void> owned(lease, detail::end_transaction<Backend>);
+    return Transaction<S>(**lease, std::move(owned));
+}
 
 namespace detail {
 
@@ -182,8 +277,8 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 ///
 /// **Calls that bypass the transaction.** Key-value writes made directly on the store, such as `store.put()`, take
 /// effect immediately and are not rolled back. Inside the function, the following fail with Errc::invalid_argument:
-/// writing to a map or table without `t.in()`, opening a map or table, closing the store, and calling transact() on the
-/// same store.
+/// writing to a map or table without `t.in()`, opening a map or table, closing the store, beginning or committing
+/// another transaction on the same store, and calling `t.commit()` or `t.rollback()`.
 ///
 /// **I/O errors.** As with `put()`, a sync can fail after the commit has become visible. The store then becomes
 /// read-only, and other threads may already have seen the changes.
@@ -210,9 +305,12 @@ template <class S, class Function>
         KVILT_TRY(
             detail::RunningTransaction::check_none(backend, "transact", "use the transaction that is already running"));
         const detail::WorkTimer timer;
-        Transaction<S> transaction(store);
+        const detail::HookDeferral deferral; // event hooks may call the store, so they run after the attempt
+        detail::TransactionState<collections::BackendOf<Transaction<S>>> state(std::in_place,
+                                                                               detail::BackendAccess::backend(store));
+        Transaction<S> transaction(state);
         const bool alone = detail::holds_back_writers(attempt, options);
-        if (alone) detail::BackendAccess::backend(transaction).hold_back_writers(longest);
+        if (alone) state.backend.hold_back_writers(longest);
         const auto run = [&]() -> Outcome {
             const detail::RunningTransaction running(backend);
             if constexpr (std::is_void_v<Returned>) {
@@ -227,7 +325,7 @@ template <class S, class Function>
         Outcome outcome = run();
         if (!outcome) return outcome;
         if (!alone) longest = std::max(longest, timer.elapsed()); // excludes the commit, which may wait for others
-        KVILT_TRY_ASSIGN(committed, transaction.commit(options));
+        KVILT_TRY_ASSIGN(committed, state.commit({.sync = options.sync}));
         if (committed) return outcome;
         if (attempt >= options.attempts_max) return detail::too_many_conflicts(attempt);
     }

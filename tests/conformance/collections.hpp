@@ -203,6 +203,19 @@ void test_transactions(Suite& suite) {
                    CHECK(runs == 2);
                    CHECK(store.template get<int>("copy").value() == 2);
                });
+    suite.test(covers<transact>, "an explicit transaction commits, conflicts or rolls back", [](auto& store) {
+        auto winner = kvilt::begin_transaction(store).value();
+        auto loser = kvilt::begin_transaction(store).value();
+        CHECK(winner.put_if_absent("key", "winner").value());
+        CHECK(loser.put_if_absent("key", "loser").value());
+        winner.commit().value();
+        CHECK(fails(loser.commit(), kvilt::Errc::conflict));
+        loser = kvilt::begin_transaction(store).value();
+        loser.erase("key");
+        loser.rollback().value();
+        CHECK(fails(loser.commit(), kvilt::Errc::closed));
+        CHECK(store.get("key").value() == "winner");
+    });
     suite.test(covers<transact>, "a transaction that fails changes nothing", [](auto& store) {
         const kvilt::Result<int> result = kvilt::transact(store, [](auto& t) -> kvilt::Result<int> {
             t.put("key", "value");

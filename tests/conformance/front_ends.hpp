@@ -62,7 +62,7 @@ struct OfTransaction : Fixture<S, kvilt::Transaction<S>> {
     S& owner_of_collections() { return this->store; }
     auto in(const auto& collection) { return transaction.in(collection); }
 
-    kvilt::Transaction<S> transaction{this->store};
+    kvilt::Transaction<S> transaction = kvilt::begin_transaction(this->store).value();
 };
 
 } // namespace conformance

@@ -330,12 +330,16 @@ private:
         using B = detail::BackendIn<Derived>;
         if constexpr (Provides<B, Capability::in_transaction>) {
             // If the callback overwrites the key, the transaction frees the old value immediately unless a snapshot can
-            // see it. This guard takes a snapshot to keep the value alive.
+            // see it. This guard takes a snapshot to keep the value alive, and stops the callback from ending the
+            // transaction or closing its store.
             struct PinnedWrites {
-                PinnedWrites(const B& transaction, At& read) : guard(transaction) {
+                PinnedWrites(const B& transaction, At& read)
+                    : guard(transaction), reads_transaction(&transaction), reads_store(transaction.store()) {
                     if (read.snapshot == nullptr) read = guard.at();
                 }
                 SnapshotGuard<B> guard;
+                detail::RunningCallback reads_transaction;
+                detail::RunningCallback reads_store;
             };
             return PinnedWrites(backend(), at);
         } else if constexpr (Provides<B, Capability::remote> || Provides<B, Capability::type_erased>) {

@@ -59,7 +59,7 @@ enum class StoreCall : std::uint8_t {
     compare_and_set,
     /// `apply()`, and writes to a table with indexes.
     batch,
-    /// One attempt of transact(), including the function that it runs.
+    /// One attempt of transact(), including its function, or an explicit transaction from its beginning to its end.
     transaction,
     /// The start of a scan, up to its first entry.
     scan,

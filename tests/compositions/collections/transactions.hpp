@@ -40,7 +40,7 @@ using Begin = std::function<std::unique_ptr<AnyTransaction>()>;
 template <class S>
 class Real final : public AnyTransaction {
 public:
-    explicit Real(S& store) : transaction_(store) {}
+    explicit Real(S& store) : transaction_(begin_transaction(store).value()) {}
 
     std::optional<Version> get(std::uint64_t key) override {
         return transaction_.template get<Version>(kvilt::key<std::uint64_t>(key)).value();
@@ -53,7 +53,12 @@ public:
             found.emplace(key, version);
         return found;
     }
-    bool commit() override { return transaction_.commit({}).value(); }
+    bool commit() override {
+        const Result<void> committed = transaction_.commit();
+        if (!committed && committed.error() == Errc::conflict) return false;
+        committed.value();
+        return true;
+    }
 
 private:
     Transaction<S> transaction_;

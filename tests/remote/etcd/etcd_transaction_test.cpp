@@ -6,6 +6,7 @@
 #include <doctest/doctest.h>
 
 #include "../../compositions/collections/transactions_of_threads.hpp"
+#include "../../unit/error_of.hpp"
 #include "etcd_servers.hpp"
 #include <string>
 #include <thread>
@@ -41,6 +42,22 @@ TEST_CASE("a transaction on etcd") {
         int sum = 0;
         for (const auto& [number, cents] : accounts.scan()) sum += cents;
         CHECK(sum == count * 100);
+    }
+
+    SUBCASE("can be explicit, and is rolled back when its store closes") {
+        accounts.put(1, 100).value();
+        auto winner = begin_transaction(bank).value();
+        auto loser = begin_transaction(bank).value();
+        for (auto* t : {&winner, &loser}) t->in(accounts).update(1, [](int& cents) { ++cents; }).value();
+        CHECK(accounts.get(1).value() == 100);
+        winner.commit().value();
+        CHECK(error_of(loser.commit()) == Errc::conflict);
+        CHECK(accounts.get(1).value() == 101);
+
+        auto late = begin_transaction(bank).value();
+        const auto rows = late.in(accounts).scan();
+        bank.close().value();
+        CHECK(error_of(late.commit()) == Errc::closed);
     }
 
     SUBCASE("sees the remaining TTL of stored values and of its own writes") {

@@ -47,26 +47,30 @@ public:
             crashes.watch(world);
             for (std::uint64_t number = 1; number <= transfer_count; ++number) {
                 const bool sync = random.below(10) == 0;
-                transact(store,
-                         [&](auto& t) {
-                             Transfer transfer{random.below(account_count), random.below(account_count), 0, {}};
-                             const auto read = [&](std::uint64_t name) {
-                                 const Account account = t.in(accounts).get(name).value().value_or(Account{});
-                                 if (account.changed_by != 0) transfer.seen.push_back(account.changed_by);
-                                 return account;
-                             };
-                             const std::int64_t other = read(random.below(account_count)).cents;
-                             if (random.below(2) == 0) {
-                                 transfer.cents = 1 + std::abs(other % 7);
-                                 t.in(accounts).put(transfer.from,
-                                                    Account{read(transfer.from).cents - transfer.cents, number});
-                                 t.in(accounts).put(transfer.to,
-                                                    Account{read(transfer.to).cents + transfer.cents, number});
-                             }
-                             t.in(transfers).put(number, transfer);
-                         },
-                         {.sync = sync})
-                    .value();
+                const auto run_transfer = [&](Transaction<S>& t) {
+                    Transfer transfer{random.below(account_count), random.below(account_count), 0, {}};
+                    const auto read = [&](std::uint64_t name) {
+                        const Account account = t.in(accounts).get(name).value().value_or(Account{});
+                        if (account.changed_by != 0) transfer.seen.push_back(account.changed_by);
+                        return account;
+                    };
+                    const std::int64_t other = read(random.below(account_count)).cents;
+                    if (random.below(2) == 0) {
+                        transfer.cents = 1 + std::abs(other % 7);
+                        t.in(accounts).put(transfer.from, Account{read(transfer.from).cents - transfer.cents, number});
+                        t.in(accounts).put(transfer.to, Account{read(transfer.to).cents + transfer.cents, number});
+                    }
+                    t.in(transfers).put(number, transfer);
+                };
+                auto uncommitted = begin_transaction(store).value(); // no crash may reveal its write
+                uncommitted.in(accounts).put(0, Account{1'000, number});
+                if (number % 2 == 0) {
+                    transact(store, run_transfer, {.sync = sync}).value();
+                } else {
+                    auto t = begin_transaction(store).value();
+                    run_transfer(t);
+                    t.commit({.sync = sync}).value();
+                }
                 if (sync) synced_ = number;
                 crashes.point(world, "after a transfer");
             }

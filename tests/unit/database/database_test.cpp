@@ -342,3 +342,19 @@ TEST_SUITE("database") {
         CHECK(cache.get("a").value() == "1");
     }
 }
+
+TEST_CASE("closing a database rolls back its explicit transactions") {
+    MemoryWorld world;
+    Database db = open_default(world);
+    Transaction<> t = begin_transaction(db).value();
+    t.put("key", "value");
+    auto rows = t.scan();
+    CHECK((*rows.begin()).first == "key");
+    t.view("key", [&](Bytes) {
+         CHECK(error_of(db.close()) == Errc::invalid_argument);
+         CHECK(error_of(t.commit()) == Errc::invalid_argument);
+     }).value();
+    db.close().value();
+    CHECK(error_of(t.commit()) == Errc::closed);
+    CHECK(!open_default(world).contains("key").value());
+}

@@ -492,3 +492,16 @@ TEST_CASE("plain statistics are exported to Prometheus as gauges") {
     CHECK(text.contains("# TYPE shop_memtable_keys gauge\nshop_memtable_keys 7\n"));
     CHECK(text.ends_with("\nshop_shards 2\n# TYPE shop_writable gauge\nshop_writable 0\n"));
 }
+
+TEST_CASE("an open explicit transaction does not delay events, and may end on another thread") {
+    Watched<WatchedTree> watched;
+    auto t = begin_transaction(*watched.store).value();
+    t.put("a", value);
+    watched.store->put("b", value).value();
+    watched.store->flush().value();
+    const std::size_t delivered = watched.events.size();
+    CHECK(delivered > 1);
+    std::thread([&] { CHECK(t.commit().has_value()); }).join();
+    watched.store->flush().value();
+    CHECK(watched.events.size() > delivered);
+}

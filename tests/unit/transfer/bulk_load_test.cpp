@@ -165,13 +165,13 @@ TEST_CASE("a transaction conflicts with data loaded since it began") {
     auto store = One::open("store", {}, world.environment()).value();
     store.put("read", "old").value();
     for (const char* loaded : {"read", "other"}) {
-        Transaction<One> transaction(store);
+        auto transaction = begin_transaction(store).value();
         static_cast<void>(transaction.get("read").value());
         BulkLoad load(store);
         load.put(loaded, "new");
         load.commit().value();
         transaction.put("written", loaded);
-        CHECK(transaction.commit({}).value() == (loaded == std::string("other")));
+        CHECK(transaction.commit().has_value() == (loaded == std::string("other")));
     }
     CHECK(store.get("written").value() == "other");
 }

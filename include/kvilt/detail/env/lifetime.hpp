@@ -102,6 +102,7 @@ public:
     Backend& operator*() const { return *get(); }
     Backend* operator->() const { return get(); }
 
+    BackendRef ref() const noexcept { return *this; }
     const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }
 
 private:

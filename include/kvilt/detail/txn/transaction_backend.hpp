@@ -242,7 +242,7 @@ private:
                     reads_, place, std::move(range));
     }
 
-    [[no_unique_address]] Monitor monitor_; // outlives commit_, so that hooks run after its locks are released
+    [[no_unique_address]] Monitor monitor_;
     const Store* store_;
     // This field and the next two are mutable because reads update them.
     mutable typename Base::Committer commit_;

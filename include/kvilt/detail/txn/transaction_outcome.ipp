@@ -1,4 +1,4 @@
-// Builds the error for a transaction that has used up its attempts.
+// Builds the errors of transactions that conflict or are misused.
 #pragma once
 
 #include <kvilt/detail/txn/transaction_outcome.hpp>
@@ -12,6 +12,23 @@ KVILT_DECL std::unexpected<Error> too_many_conflicts(std::size_t attempts) {
                    "concurrent writes changed the data that the transaction read in all " + std::to_string(attempts) +
                        " attempts: make it shorter, read less, or raise .attempts_max; also check that it writes only "
                        "through its argument, as in t.in(map).put(key, value)");
+}
+
+KVILT_DECL std::unexpected<Error> commit_conflicts() {
+    return failure(Errc::conflict, "commit",
+                   "the data that the transaction read has since changed, so nothing was written: begin a new "
+                   "transaction and repeat its reads and writes, or use transact(), which retries");
+}
+
+KVILT_DECL std::unexpected<Error> ended_inside_transact(const char* operation) {
+    return failure(Errc::invalid_argument, operation,
+                   "transact() ends its own transaction: return from the function to commit, return an error to roll "
+                   "back, or use begin_transaction() instead");
+}
+
+KVILT_DECL std::unexpected<Error> ended_by_callback(const char* operation) {
+    return failure(Errc::invalid_argument, operation,
+                   "a transaction cannot end inside the callback of its own view(); end it afterwards");
 }
 
 } // namespace kvilt::detail
