@@ -121,7 +121,8 @@ inline Violations check_includes(Text header, Text text) {
         };
         if (other.empty()) continue;
         if (lines[i].find('"') != Text::npos) add_violation("but headers are included as <kvilt/...>");
-        if (one_of(other, {"iostream", "regex", "filesystem"}))
+        const bool is_opt_in = header == "codec/path.hpp" && other == "filesystem"; // no header includes it
+        if (one_of(other, {"iostream", "regex", "filesystem", "kvilt/codec/path.hpp"}) && !is_opt_in)
             add_violation("which makes every user's files slower to compile");
         if (other.starts_with("boost/") && !may_include_boost(header))
             add_violation("but policies and the layers below them do not depend on Boost");

@@ -58,11 +58,7 @@ struct KeyLayout {
     static typed::Fit append(std::string& to, const Argument& argument) {
         return typed::fit_part<std::tuple_element_t<position, Members>>(to, argument);
     }
-    static void append_beginning(std::string& to, std::string_view text) {
-        constexpr std::size_t end_bytes = 2; // the terminator that append_escaped() adds
-        typed::append_escaped(to, text);
-        to.resize(to.size() - end_bytes);
-    }
+    static void append_beginning(std::string& to, std::string_view text) { typed::append_unterminated(to, text); }
     static Range keys_with(const std::string& members) { return prefix(members); }
 };
 
@@ -197,13 +193,19 @@ public:
     Query& between(const First& first, const Last& last) & {
         return from(first).narrow({{}, keys_with(last).to});
     }
-    /// Restricts the query to entries whose next field, which must be a string, starts with `text`.
+    /// Restricts the query to entries whose next field starts with `text`.
+    ///
+    /// The field must be a string, or a type whose KeyCodec has `append_prefix()`, such as CaseInsensitive, a
+    /// Descending string or a path.
     Query& prefix(std::string_view text) & {
-        static_assert(std::same_as<typename collections::NextMember<Members, named>::type, std::string>,
+        using Next = typename collections::NextMember<Members, named>::type;
+        static_assert(typed::HasPrefixes<Next>,
                       "kvilt: prefix() requires the next key field to be a string. To select keys by their leading "
                       "fields, pass those fields to query().");
+        std::string beginning;
+        if constexpr (typed::HasPrefixes<Next>) typed::append_key_prefix<Next>(beginning, text);
         std::string key = first_;
-        Layout::append_beginning(key, text);
+        Layout::append_beginning(key, beginning);
         return narrow(kvilt::prefix(key));
     }
 
@@ -434,7 +436,7 @@ private:
     typed::Fit append_bound(std::string& key, const Argument& bound) const {
         using Next = typename collections::NextMember<Members, named>::type;
         constexpr std::size_t left = std::tuple_size_v<Members> - named;
-        constexpr bool is_simple = !typed::CompositeKey<Next> && !typed::is_optional<Next> && !typed::UserKey<Next>;
+        constexpr bool is_simple = !typed::takes_tuple<Next>;
         if constexpr (named == 0 && typed::CompositeKey<Keys> && std::same_as<Argument, Keys>) {
             return typed::fit_part<Keys>(key, bound);
         } else if constexpr (typed::is_tuple<Argument> && (is_simple || (left > 1 && std::same_as<Argument, Bound>))) {

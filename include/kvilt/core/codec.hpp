@@ -14,18 +14,29 @@ namespace kvilt {
 /// Converts keys of type `T` to and from bytes. Specialize it to use your own type as a key.
 ///
 /// The encoding must preserve order: `a < b` if and only if the bytes of `a` sort before the bytes of `b`. A
-/// specialization provides two functions:
+/// specialization provides a name and two functions:
 ///
+///     static constexpr std::string_view schema = "version 1";
 ///     static void append(std::string& to, const T& key);
 ///     static Result<T> decode(Bytes bytes);
+///
+/// Maps and tables record `schema`, and fail to open with a codec that has a different one, so change it whenever you
+/// change the encoding. Any parentheses in it must be balanced. To support Query::prefix(), also provide a function
+/// that appends the bytes with which exactly the matching keys begin:
+///
+///     static void append_prefix(std::string& to, std::string_view text);
+///
+/// See docs/guides/codecs.md.
 template <class T>
 struct KeyCodec;
 
 /// Converts values of type `T` to and from bytes. Specialize it to store your own type in a custom format.
 ///
-/// A specialization provides two functions. `decode()` should return Errc::incompatible for bytes that were written as
-/// a different type.
+/// A specialization provides a name and two functions. `decode()` should return Errc::incompatible for bytes that were
+/// written as a different type. Maps and tables record `schema`, and fail to open with a codec that has a different
+/// one. Any parentheses in it must be balanced. See docs/guides/codecs.md.
 ///
+///     static constexpr std::string_view schema = "color 1";
 ///     static void append(std::string& to, const T& value);
 ///     static Result<T> decode(Bytes bytes);
 template <class T>
@@ -76,7 +87,8 @@ struct NeedsKeyCodec {
         CodableKey<T>,
         "kvilt: this type cannot be a key. Include <kvilt/codec/key_codec.hpp> for strings, integers, floats, enums "
         "and times, and for optionals, vectors, arrays, pairs, tuples and plain structs of those. For other structs "
-        "use BOOST_HANA_DEFINE_STRUCT; for any other type, specialize kvilt::KeyCodec.");
+        "use BOOST_HANA_DEFINE_STRUCT; for any other type, specialize kvilt::KeyCodec. Paths, calendar types and byte "
+        "spans have their own headers: see docs/guides/codecs.md.");
 };
 template <class T>
     requires requires { typename KeyCodec<T>::Refusal; }
@@ -87,11 +99,22 @@ struct NeedsValueCodec {
     static_assert(CodableValue<T>,
                   "kvilt: this type cannot be a value. Include <kvilt/codec/value_codec.hpp> for strings, numbers, "
                   "enums and times, and for containers, optionals, variants, pairs, tuples and plain structs of those. "
-                  "For other structs use BOOST_HANA_DEFINE_STRUCT; for any other type, specialize kvilt::ValueCodec.");
+                  "For other structs use BOOST_HANA_DEFINE_STRUCT; for any other type, specialize kvilt::ValueCodec. "
+                  "Paths, calendar types and byte spans have their own headers: see docs/guides/codecs.md.");
 };
 template <class T>
     requires requires { typename ValueCodec<T>::Refusal; }
 struct NeedsValueCodec<T> : ValueCodec<T>::Refusal {};
+
+// Instantiated for each user-defined codec that a map or table uses. The name is all that tells two codecs apart.
+template <class Codec>
+struct NeedsCodecName {
+    static_assert(
+        requires { std::string_view(Codec::schema); },
+        "kvilt: a codec that a map or table uses needs a name, so that the data cannot be opened with another "
+        "codec. Add static constexpr std::string_view schema = \"my format 1\"; to it. If it has already "
+        "written data without a name, in kvilt 0.13 or earlier, use the empty string.");
+};
 /// @endcond
 
 /// A non-owning key argument for a store's own key space. Strings and string literals convert to it implicitly.
@@ -104,9 +127,14 @@ public:
     /// Refers to the bytes of `key`, which must outlive this view.
     template <class T>
     [[gnu::always_inline]] KeyView(const T& key) { // NOLINT: intentionally implicit
-        static_assert(KeyStoredAsBytes<T>, "kvilt: a store's own keys are byte strings. Use a kvilt::Map<Key, Value> "
-                                           "for keys of other types, or encode each key with kvilt::key<Type>(x).");
-        if constexpr (KeyStoredAsBytes<T>) bytes_ = key;
+        if constexpr (KeyStoredAsBytes<T>)
+            bytes_ = key;
+        else if constexpr (requires { KeyCodec<T>::view(key); }) // a byte span
+            bytes_ = KeyCodec<T>::view(key);
+        else
+            static_assert(KeyStoredAsBytes<T>,
+                          "kvilt: a store's own keys are byte strings. Use a kvilt::Map<Key, Value> for keys of other "
+                          "types, or encode each key with kvilt::key<Type>(x).");
     }
     /// Returns the key's bytes.
     [[gnu::always_inline]] operator Bytes() const noexcept { return bytes_; } // NOLINT

@@ -9,7 +9,7 @@
 #include <string_view>
 
 using namespace kvilt;
-using bank::Descending;
+using bank::Inverted;
 using bank::Shouted;
 
 namespace {
@@ -61,15 +61,15 @@ TEST_CASE("a tuple encodes like a struct with the same fields") {
 }
 
 TEST_CASE("a type with a user-defined codec is encoded by that codec") {
-    CHECK(bytes_as<Descending>(Descending{1}) == "\xfe");
-    using Key = std::tuple<Descending, std::string>;
-    CHECK(bytes_as<Key>(std::tuple(Descending{1}, "a")) == bytes_of(Key(Descending{1}, "a")));
+    CHECK(bytes_as<Inverted>(Inverted{1}) == "\xfe");
+    using Key = std::tuple<Inverted, std::string>;
+    CHECK(bytes_as<Key>(std::tuple(Inverted{1}, "a")) == bytes_of(Key(Inverted{1}, "a")));
 }
 
 TEST_CASE("the schema of a key names the types of its parts") {
     CHECK(typed::key_shape_of<std::string>() == "string");
     CHECK(typed::key_shape_of<Entry>() == "{kind:enum u8,text:string,}");
-    CHECK(typed::key_shape_of<std::tuple<Descending, std::optional<std::int32_t>>>() ==
+    CHECK(typed::key_shape_of<std::tuple<Inverted, std::optional<std::int32_t>>>() ==
           "(user(descending),optional(i32),)");
     CHECK(typed::key_shape_of<std::pair<std::vector<bool>, std::array<double, 12>>>() ==
           "(sequence(bool),array(f64 12),)");

@@ -48,7 +48,7 @@ struct Backward {
 };
 
 // Sorts from the greatest to the least.
-struct Descending {
+struct Inverted {
     std::uint8_t number = 0;
 };
 
@@ -116,10 +116,10 @@ template <>
 struct kvilt::ValueCodec<bank::Shouted> : bank::ShoutedCodec {};
 
 template <>
-struct kvilt::KeyCodec<bank::Descending> {
+struct kvilt::KeyCodec<bank::Inverted> {
     static constexpr std::string_view schema = "descending";
-    static void append(std::string& to, const bank::Descending& key) { to.push_back(static_cast<char>(~key.number)); }
-    static Result<bank::Descending> decode(Bytes bytes) {
-        return bank::Descending{static_cast<std::uint8_t>(~bytes.at(0))};
+    static void append(std::string& to, const bank::Inverted& key) { to.push_back(static_cast<char>(~key.number)); }
+    static Result<bank::Inverted> decode(Bytes bytes) {
+        return bank::Inverted{static_cast<std::uint8_t>(~bytes.at(0))};
     }
 };

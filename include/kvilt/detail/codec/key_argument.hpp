@@ -44,6 +44,26 @@ inline constexpr bool is_optional = false;
 template <class T>
 inline constexpr bool is_optional<std::optional<T>> = true;
 
+// Whether a tuple can be the value of a single field of type T.
+template <class T>
+inline constexpr bool takes_tuple = CompositeKey<T> || is_optional<T> || UserKey<T>;
+template <WrapsKey T>
+inline constexpr bool takes_tuple<T> = takes_tuple<typename KeyWrapper<T>::Inner>;
+
+// Whether keys of type T can be selected by the text that they start with.
+template <class T>
+concept HasPrefixes = std::same_as<T, std::string> ||
+                      requires(std::string& to, std::string_view text) { KeyCodec<T>::append_prefix(to, text); };
+
+// Appends the bytes that start each whole key of type T that starts with `text`.
+template <HasPrefixes T>
+void append_key_prefix(std::string& to, std::string_view text) {
+    if constexpr (std::same_as<T, std::string>)
+        to.append(text);
+    else
+        KeyCodec<T>::append_prefix(to, text);
+}
+
 // Whether an argument is within the range of the key type. If one field of a composite key is out of range, the
 // functions below append only the fields before it.
 enum class Fit : std::uint8_t { exact, below_all, above_all };
@@ -146,6 +166,11 @@ template <class T, class Argument>
 Fit fit_part(std::string& to, const Argument& argument) {
     if constexpr (std::same_as<T, Argument>) {
         append_key_part(to, argument);
+    } else if constexpr (WrapsKey<T>) {
+        std::string bytes;
+        const Fit fit = KeyWrapper<T>::fit(bytes, argument);
+        fit == Fit::exact ? append_escaped(to, bytes) : append_unterminated(to, bytes);
+        return fit;
     } else if constexpr (is_checked_integer<Argument>) {
         return argument.fit == Fit::exact ? fit_part<T>(to, argument.value) : argument.fit;
     } else if constexpr (std::same_as<T, std::string> && BytesLike<Argument>) {
@@ -175,6 +200,8 @@ template <class T, class Argument>
 Fit fit_key(std::string& to, const Argument& argument) {
     if constexpr (std::same_as<T, std::string> && BytesLike<Argument>) {
         to.append(Bytes(argument));
+    } else if constexpr (WrapsKey<T>) {
+        return KeyWrapper<T>::fit(to, argument);
     } else if constexpr (std::same_as<T, std::string> || UserKey<T>) {
         const std::optional<T> converted = convert_key<T>(argument);
         if (!converted) return side_of(argument);

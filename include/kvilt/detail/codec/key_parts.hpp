@@ -41,6 +41,14 @@ concept HasKeyCodec = requires(std::string& to, const T& key) { KeyCodec<T>::app
 template <class T>
 concept UserKey = HasKeyCodec<T> && !BuiltInKeyCodec<T>;
 
+// Describes a type whose KeyCodec transforms the key part of another type, `Inner`, as Descending does. It has
+// append_schema(to), and fit(to, argument), which is like fit_key() in key_argument.hpp.
+template <class T>
+struct KeyWrapper;
+
+template <class T>
+concept WrapsKey = requires { typename KeyWrapper<T>::Inner; };
+
 template <class T>
 concept PartOfKey = UserKey<T> || BuiltInKey<T>;
 
@@ -57,6 +65,13 @@ inline void append_escaped(std::string& to, Bytes bytes) {
         bytes.remove_prefix(zero + 1);
     }
     to.append("\0\x01", 2);
+}
+
+// Appends the bytes that start the escaped form of every string that starts with `bytes`.
+inline void append_unterminated(std::string& to, Bytes bytes) {
+    constexpr std::size_t terminator_bytes = 2;
+    append_escaped(to, bytes);
+    to.resize(to.size() - terminator_bytes);
 }
 
 inline bool read_escaped(coding::Reader& from, std::string& bytes) {

@@ -85,7 +85,8 @@ struct MemberWithoutCodec {
     static_assert(sizeof(Type*) == 0,
                   "kvilt: this field of the struct has a type that cannot be stored. Use std::array instead of a C "
                   "array, and give an enum an underlying type, as in enum State : int. For any other type, write a "
-                  "codec, or list the remaining fields with BOOST_HANA_ADAPT_STRUCT so that only they are stored.");
+                  "codec, or list the remaining fields with BOOST_HANA_ADAPT_STRUCT so that only they are stored. "
+                  "Paths and calendar types have their own headers: see docs/guides/codecs.md.");
 };
 
 // Finds the first field for which codable() returns false_type, and returns its MemberWithoutCodec, wrapped in a

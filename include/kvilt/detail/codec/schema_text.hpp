@@ -13,12 +13,17 @@ namespace kvilt::typed {
 template <class T>
 struct KeySchema;
 
-// Like a value codec, a user-defined key codec may name its schema with `static constexpr std::string_view schema`.
+// Like a value codec, a user-defined key codec names its schema with `static constexpr std::string_view schema`.
 template <PartOfKey T>
 void append_key_shape(std::string& to) {
     if constexpr (UserKey<T>) {
         to += "user(";
-        if constexpr (requires { std::string_view(KeyCodec<T>::schema); }) to += KeyCodec<T>::schema;
+        if constexpr (WrapsKey<T>)
+            KeyWrapper<T>::append_schema(to);
+        else if constexpr (requires { std::string_view(KeyCodec<T>::schema); })
+            to += KeyCodec<T>::schema;
+        else
+            static_cast<void>(NeedsCodecName<KeyCodec<T>>());
         to += ')';
     } else if constexpr (Scalar<T> || Time<T> || std::same_as<T, std::string>) {
         ValuePart<T>::shape(to);

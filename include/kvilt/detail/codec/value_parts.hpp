@@ -58,12 +58,13 @@ concept UserValue = HasValueCodec<T> && !BuiltInValueCodec<T>;
 template <class T>
 concept PartOfValue = std::default_initializable<T> && (UserValue<T> || BuiltInValue<T>);
 
-// The ValuePart for a type with a user-defined codec. The codec may name its schema by declaring
-// `static constexpr std::string_view schema`.
+// The ValuePart for a type with a user-defined codec. The codec names its schema by declaring
+// `static constexpr std::string_view schema`, which is optional only outside collections.
 template <class T>
 struct UserValuePart {
     static constexpr std::size_t bytes_min = 1;
     static constexpr void shape(auto& to) {
+        if constexpr (requires { to.defaults; }) static_cast<void>(NeedsCodecName<ValueCodec<T>>()); // for a catalogue
         to += "user(";
         if constexpr (requires { std::string_view(ValueCodec<T>::schema); }) to += ValueCodec<T>::schema;
         to += ')';

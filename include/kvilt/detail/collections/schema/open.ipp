@@ -112,6 +112,11 @@ inline void publish_upgrade(CatalogueEntry& entry, const Declaration& program) {
     for (CatalogueDefault& one : entry.defaults) one.pending = false;
 }
 
+// Returns advice for a message that mentions a codec without a name, which kvilt 0.13 and earlier allowed.
+inline const char* codec_advice(std::string_view message) noexcept {
+    return message.contains("user()") ? "; if you have only named an existing codec, set its `schema` to \"\"" : "";
+}
+
 // Migrations and index builds
 //
 // An upgrade adds indexes, applies migrations, or both. It has four steps. Steps 1 and 3, and the end of step 4, are
@@ -155,7 +160,7 @@ public:
 private:
     const char* operation() const noexcept { return program_->kind == "map" ? "open map" : "open table"; }
     std::unexpected<Error> named(const Error& error) const {
-        return failure(error.code, operation(), program_->name + ": " + error.subject);
+        return failure(error.code, operation(), program_->name + ": " + error.subject + codec_advice(error.subject));
     }
 
     // Returns the entry as it should be once the program has opened it, and sets history_.
@@ -229,7 +234,8 @@ private:
         if (entry.key == program_->key) return {};
         return failure(Errc::incompatible, operation(),
                        entry.name + " has keys of type " + entry.key + ", not " + program_->key +
-                           ": the key type cannot change, because the encoded keys determine the order of the rows");
+                           ": the key type cannot change, because the encoded keys determine the order of the rows" +
+                           codec_advice(entry.key));
     }
 
     // Returns true if nothing is left to do.

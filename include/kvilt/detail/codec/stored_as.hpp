@@ -1,0 +1,52 @@
+// Stores a type exactly like another one, such as a path like a string. The two then have the same schema, so a field
+// can change from one to the other without a migration.
+//
+// `Conversion` has a type `Stored`, and the functions to_stored(const T&) and from_stored(Stored&&).
+#pragma once
+
+#include <kvilt/codec/value_codec.hpp>
+
+#include <string>
+#include <utility>
+
+namespace kvilt::typed {
+
+// The ValuePart of such a type.
+template <class T, class Conversion>
+struct StoredAsPart {
+    using Stored = typename Conversion::Stored;
+    static constexpr std::size_t bytes_min = Part<Stored>::bytes_min;
+    static constexpr void shape(auto& to) { Part<Stored>::shape(to); }
+    static void append(auto& to, const T& value) { Part<Stored>::append(to, Conversion::to_stored(value)); }
+    static bool read(ValueReader& from, T& value) {
+        Stored stored{};
+        if (!Part<Stored>::read(from, stored)) return false;
+        value = Conversion::from_stored(std::move(stored));
+        return true;
+    }
+};
+
+// Its ValueCodec, if `Stored` is a string or has a user-defined codec. Those values have no schema hash, whereas the
+// default codec would add one.
+template <class T, class Conversion>
+struct StoredAsCodec {
+    using BuiltIn = void;
+    using Stored = typename Conversion::Stored;
+    static void append(std::string& to, const T& value) {
+        ValueCodec<Stored>::append(to, Conversion::to_stored(value));
+    }
+    static Result<T> decode(Bytes bytes) {
+        KVILT_TRY_ASSIGN(stored, ValueCodec<Stored>::decode(bytes));
+        return Conversion::from_stored(std::move(stored));
+    }
+};
+
+// The Conversion for a wrapper that keeps its contents in the field `value`.
+template <class Wrapper>
+struct Unwrap {
+    using Stored = decltype(Wrapper::value);
+    static const Stored& to_stored(const Wrapper& wrapper) noexcept { return wrapper.value; }
+    static Wrapper from_stored(Stored&& stored) { return Wrapper(std::move(stored)); }
+};
+
+} // namespace kvilt::typed
