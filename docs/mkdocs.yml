@@ -51,6 +51,7 @@ extra:
     guides/ttl.md: [TTL, expire, expiry, expiration]
     guides/durability.md: [durable, durability, fsync]
     guides/transactions.md: [transactions]
+    guides/codecs.md: [codec, serialization]
     guides/schema_migrations.md: [schema, migration, field, struct]
     guides/backup.md: [backup, restore, checkpoint]
     guides/change_feed.md: [CDC, subscribe]
@@ -80,6 +81,7 @@ nav:
       - Tables and indexes: guides/tables.md
       - An issue tracker: guides/issue_tracker.md
       - Transactions: guides/transactions.md
+      - Codecs and custom types: guides/codecs.md
       - Time to live (TTL): guides/ttl.md
       - Durable writes: guides/durability.md
       - Schema migration (change a struct): guides/schema_migrations.md

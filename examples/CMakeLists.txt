@@ -74,9 +74,10 @@ file(GLOB sources CONFIGURE_DEPENDS store_in_one_file/*.cpp)
 kvilt_example(store_in_one_file example ${sources})
 add_dependencies(examples example_store_in_one_file)
 
-add_subdirectory(leveldb)
-add_subdirectory(issue_tracker)
 add_subdirectory(build_cache)
+add_subdirectory(codecs)
+add_subdirectory(issue_tracker)
+add_subdirectory(leveldb)
 add_subdirectory(tool)
 
 option(KVILT_BUILD_DEMO "Build examples/package_index" ON)

@@ -1,0 +1,25 @@
+# The recipes of docs/guides/codecs.md. Those that need another library are skipped if it is missing.
+kvilt_example(codecs example codecs.cpp)
+add_dependencies(examples example_codecs)
+
+find_package(nlohmann_json QUIET)
+if(nlohmann_json_FOUND)
+    kvilt_example(json_codec example json_codec.cpp)
+    target_link_libraries(example_json_codec PRIVATE nlohmann_json::nlohmann_json)
+    add_dependencies(examples example_json_codec)
+else()
+    message(STATUS "Skipping the JSON codec example: it needs nlohmann-json3-dev")
+endif()
+
+find_package(Protobuf QUIET)
+if(Protobuf_FOUND AND TARGET protobuf::protoc)
+    protobuf_generate_cpp(generated_sources generated_headers person.proto)
+    add_library(example_person OBJECT EXCLUDE_FROM_ALL ${generated_sources}) # generated code is built without warnings
+    target_include_directories(example_person SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
+    target_link_libraries(example_person PUBLIC protobuf::libprotobuf-lite)
+    kvilt_example(protobuf_codec example protobuf_codec.cpp)
+    target_link_libraries(example_protobuf_codec PRIVATE example_person)
+    add_dependencies(examples example_protobuf_codec)
+else()
+    message(STATUS "Skipping the Protocol Buffers codec example: it needs libprotobuf-dev and protobuf-compiler")
+endif()
