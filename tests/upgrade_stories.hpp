@@ -139,7 +139,8 @@ Program program_of(int version, S& store, Table table) {
         if (id % 2 == 0) {
             KVILT_TRY_ASSIGN(t, kvilt::begin_transaction(store));
             t.in(table).put(row);
-            return changed(t.commit());
+            const Result<void> done = t.commit(); // conflicts if another process has changed the schema
+            if (done || done.error() != Errc::conflict) return changed(done);
         }
         return changed(kvilt::transact(store, [&](kvilt::Transaction<S>& t) { t.in(table).put(row); }));
     };
