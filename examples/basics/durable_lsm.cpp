@@ -21,22 +21,7 @@ std::string text_of(auto pairs) {
     return text;
 }
 
-int main() {
-    std::filesystem::remove_all("ledger"); // left over from an earlier run
-    for (const char* copy : {"ledger-copy", "ledger-backups", "ledger-restored"}) std::filesystem::remove_all(copy);
-
-    auto ledger = Ledger::open("ledger");
-    if (!ledger) return std::puts(ledger.error().message().c_str()), EXIT_FAILURE;
-
-    ledger->put("account/1", "1200").value();               // survives a process crash
-    ledger->put("account/2", "77", {.sync = true}).value(); // this write and all earlier ones survive power loss
-    expect(ledger->get("account/1").value() == "1200", "get returns the stored value");
-
-    Batch transfer; // applied atomically, even across a crash
-    transfer.put("account/1", "1100");
-    transfer.put("account/2", "177");
-    transfer.put("journal/1", "100 from 1 to 2");
-    ledger->apply(transfer).value();
+void scan_and_snapshot(Result<Ledger>& ledger) {
     expect(text_of(ledger->scan(prefix("account/"))) == "account/1=1100 account/2=177 ",
            "a scan returns keys in order");
     expect(text_of(ledger->scan(between("account/1", "account/2")).reverse()) == "account/2=177 account/1=1100 ",
@@ -54,6 +39,25 @@ int main() {
         expect(snapshot.get("account/2").value() == "177", "the snapshot still sees the erased value");
         expect(!ledger->get("account/2").value(), "the store itself no longer has it");
     }
+}
+
+int main() {
+    std::filesystem::remove_all("ledger"); // left over from an earlier run
+    for (const char* copy : {"ledger-copy", "ledger-backups", "ledger-restored"}) std::filesystem::remove_all(copy);
+
+    auto ledger = Ledger::open("ledger");
+    if (!ledger) return std::puts(ledger.error().message().c_str()), EXIT_FAILURE;
+
+    ledger->put("account/1", "1200").value();               // survives a process crash
+    ledger->put("account/2", "77", {.sync = true}).value(); // this write and all earlier ones survive power loss
+    expect(ledger->get("account/1").value() == "1200", "get returns the stored value");
+
+    Batch transfer; // applied atomically, even across a crash
+    transfer.put("account/1", "1100");
+    transfer.put("account/2", "177");
+    transfer.put("journal/1", "100 from 1 to 2");
+    ledger->apply(transfer).value();
+    scan_and_snapshot(ledger);
 
     ledger->flush().value();                   // writes the memtable to an SSTable; normally automatic
     ledger->checkpoint("ledger-copy").value(); // a consistent copy, taken while the store stays online
