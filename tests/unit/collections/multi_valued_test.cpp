@@ -243,6 +243,22 @@ TEST_CASE("changing a default does not change the entries of old rows") {
     CHECK(Table<OtherDefaults, Key, kvilt::Index<other_length>>::open(store, "lengths")->verify().has_value());
 }
 
+TEST_CASE("an explicit transaction does not query an index that was built after its first read") {
+    InMemory store;
+    Posts<>::open(store, "posts").value().put({1, {"a"}}).value();
+    auto t = begin_transaction(store).value();
+    CHECK(!t.get("first read").value());
+    const auto posts = Tagged::open(store, "posts").value();
+    CHECK(error_of<std::uint64_t>(t.in(posts).by<&Post::tags>("a").count()) == Errc::incompatible);
+    CHECK(error_of(t.in(posts).verify()) == Errc::incompatible);
+
+    const auto created = Tagged::open(store, "created").value();
+    t.in(created).put({2, {"a"}});
+    CHECK(ids_of(t.in(created).by<&Post::tags>("a")) == "2");
+    t = begin_transaction(store).value();
+    CHECK(ids_of(t.in(posts).by<&Post::tags>("a")) == "1");
+}
+
 TEST_CASE("all entries of a row follow its TTL") {
     using namespace std::chrono_literals;
     ManualClock clock;

@@ -170,6 +170,11 @@ public:
     // Errc::incompatible if the index was not yet complete at that point.
     KVILT_DECL Result<void> check_index_in(const std::optional<std::string>& entry, std::size_t position) const;
 
+    // Like check_index_in(), but succeeds if the table did not exist yet, because the transaction then sees only the
+    // rows that it has written itself.
+    KVILT_DECL Result<void> check_index_in_transaction(const std::optional<std::string>& entry,
+                                                       std::size_t position) const;
+
     // ---- writing
 
     // Calls attempt(const Definition&), and retries with a fresh definition if the fence was broken (invariant 3).

@@ -231,6 +231,17 @@ KVILT_DECL Result<void> Collection::check_index_in(const std::optional<std::stri
                        current.entry.name + ": take the snapshot after opening the table");
 }
 
+KVILT_DECL Result<void> Collection::check_index_in_transaction(const std::optional<std::string>& entry,
+                                                               std::size_t position) const {
+    const Definition& current = definition();
+    if (!entry || entry == current.fence.value || current.fence.key == map_catalogue_key) return {};
+    KVILT_TRY_ASSIGN(then, decode_entry(*entry));
+    if (then.kind.empty() || then.number != current.entry.number || check_index_in(entry, position)) return {};
+    return failure(Errc::incompatible, "use index",
+                   "the transaction's snapshot does not contain the index " + indexes_[position].members + " of " +
+                       current.entry.name + ": begin the transaction after opening the table");
+}
+
 KVILT_DECL Range Collection::all_rows() const { return prefix(rows_); }
 
 KVILT_DECL std::unexpected<Error> key_out_of_range(const std::string& shape) {

@@ -13,7 +13,8 @@
 
 namespace kvilt::collections {
 
-// Fails with Errc::incompatible if the snapshot predates the index and may therefore lack some of its entries.
+// Fails with Errc::incompatible if the snapshot or explicit transaction predates the index and may therefore lack some
+// of its entries. The function of transact() cannot open a table, so it does not pay for the extra read.
 template <class S, class At>
 Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[maybe_unused]] const At& at,
                             [[maybe_unused]] const Collection& table, [[maybe_unused]] std::size_t position) {
@@ -22,6 +23,11 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
         KVILT_TRY(
             detail::view_value(backend, table.definition().fence.key, at.at(), [&](Bytes bytes) { entry = bytes; }));
         return table.check_index_in(entry, position);
+    } else if constexpr (is_transaction<S>) {
+        if (detail::RunningTransaction::exists_for(backend.store())) return {};
+        std::optional<std::string> entry;
+        KVILT_TRY(detail::copy_value(backend, table.definition().fence.key, entry));
+        return table.check_index_in_transaction(entry, position);
     } else {
         return {};
     }

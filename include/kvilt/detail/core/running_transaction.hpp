@@ -45,6 +45,7 @@ using RunningCallback = CallScope<struct CallbackKind>;
 class RunningTransaction : detail::CallScope<RunningTransaction> {
 public:
     using CallScope::CallScope;
+    using CallScope::exists_for;
 
     // Fails with Errc::invalid_argument if this thread is running a transaction on `store`. `advice` tells the user
     // what to do instead of `operation`.
