@@ -37,6 +37,7 @@ std::string lower_title(const Post& post) {
     for (char& c : text) c = static_cast<char>(c | 0x20);
     return text;
 }
+std::string title_of(const Post& post) { return post.title; }
 constexpr auto first_folded = computed<"folded", 1, lower_title>;
 constexpr auto second_folded =
     computed<"folded", 2, [](const Post& post) { return std::string_view(post.title).substr(0, 1); }>;
@@ -220,6 +221,12 @@ TEST_CASE("a program that lacks the function of a computed index can read but no
     CHECK(plain.drop_index({"folded"}).value());
     CHECK(plain.drop_index({"length"}).value());
     CHECK(plain.put({2}).has_value());
+}
+
+TEST_CASE("two functions cannot share the name and version of a computed key") {
+    InMemory store;
+    using Twins = Posts<kvilt::Index<first_folded>, kvilt::Index<computed<"folded", 1, title_of>>>;
+    CHECK(error_of(Twins::open(store, "posts")) == Errc::invalid_argument);
 }
 
 struct OtherDefaults {

@@ -144,6 +144,7 @@ public:
           signature_(program_->signature()), work_(work) {}
 
     [[gnu::cold]] Result<std::shared_ptr<const Collection>> open(bool creates) {
+        KVILT_TRY(check_computed_keys());
         constexpr int steps_max = 10'000; // each step makes progress, unless programs keep cancelling each other
         for (int steps = 0; steps < steps_max; ++steps) {
             const std::uint64_t number = stored_.entry.number;
@@ -161,6 +162,18 @@ private:
     const char* operation() const noexcept { return program_->kind == "map" ? "open map" : "open table"; }
     std::unexpected<Error> named(const Error& error) const {
         return failure(error.code, operation(), program_->name + ": " + error.subject + codec_advice(error.subject));
+    }
+
+    // The catalogue knows a function only by its name and version, so two such indexes would mix their entries.
+    Result<void> check_computed_keys() const {
+        const std::vector<CatalogueIndex>& indexes = program_->indexes;
+        for (std::size_t n = 0; n < indexes.size(); ++n)
+            for (std::size_t earlier = 0; earlier < n; ++earlier)
+                if (indexes[n].is_like(indexes[earlier]) && indexes[n].members.contains('@'))
+                    return named({Errc::invalid_argument, 0, "",
+                                  "the index " + indexes[n].members +
+                                      " is declared twice: give each computed key a name of its own"});
+        return {};
     }
 
     // Returns the entry as it should be once the program has opened it, and sets history_.
