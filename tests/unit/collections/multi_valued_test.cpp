@@ -1,4 +1,5 @@
 // Tests multi-valued indexes and indexes on computed keys.
+#include <kvilt/codec/descending.hpp>
 #include <kvilt/env/manual_clock.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/table.hpp>
@@ -171,6 +172,23 @@ TEST_CASE("widening the elements of a multi-valued field disables the narrower i
     InMemory store;
     Tagged::open(store, "posts").value().put({1, {"a"}, "x", {1}}).value();
     CHECK(Table<Wide, PrimaryKey<&Wide::id>>::open(store, "posts").value().put({1, {1LL << 40}}).has_value());
+}
+
+template <class Score>
+struct Scored {
+    int id = 0;
+    Descending<Score> score{};
+};
+template <class Score>
+using ByScore = Table<Scored<Score>, PrimaryKey<&Scored<Score>::id>, kvilt::Index<&Scored<Score>::score>>;
+
+TEST_CASE("widening a descending field replaces its index") {
+    InMemory store;
+    ByScore<int>::open(store, "posts").value().put({1, 5}).value();
+    CHECK(ByScore<std::int64_t>::open(store, "posts").value().put({2, 1LL << 40}).has_value());
+    CHECK(indexes_of(store) == "{score:user(kvilt descending i64),}");
+    CHECK(collections::stored_shape_of("{a:user(kvilt descending (user(kvilt path),optional(i8),)),}") ==
+          "{a:(string,optional(i8),),}");
 }
 
 TEST_CASE("an index that kvilt 0.13 built on a whole vector is replaced") {

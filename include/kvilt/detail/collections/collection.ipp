@@ -35,7 +35,8 @@ inline bool outgrows(const typed::SchemaPart& field, const typed::SchemaPart& me
     if (name.is_computed || name.field != field.name) return false;
     if (name.is_multi_valued && field.type->parts.size() != 1) return false;
     const std::string_view type = name.is_multi_valued ? field.type->parts[0].text : field.text;
-    return type != member.text && fit_of(member.text, type) == Fit::lossless;
+    const std::string indexed = stored_shape_of(member.text);
+    return type != indexed && fit_of(indexed, type) == Fit::lossless;
 }
 
 // Disables the indexes whose field has been widened, because their keys cannot represent the new values.

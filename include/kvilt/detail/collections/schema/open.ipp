@@ -305,7 +305,7 @@ private:
     // A computed key may depend on any field, so it pins them all.
     void pin_defaults(CatalogueEntry& entry, const CatalogueIndex& index) const {
         const auto row = typed::SchemaTree::parse(program_->type.text);
-        const auto members = typed::SchemaTree::parse(index.members);
+        const auto members = typed::SchemaTree::parse(stored_shape_of(index.members));
         if (!row || !members || !program_->type.text.starts_with('{')) return; // a user codec has no fields
         std::vector<NestedField> indexed = nested_fields(*members);
         bool is_computed = false;

@@ -33,6 +33,24 @@ inline Fit fit_of(std::string_view from, std::string_view to) {
     return resolver.drops_fields() ? Fit::lossy : Fit::lossless;
 }
 
+// Returns the schema under which a row stores the fields of a key. It differs from the key's schema for the types that
+// change only the order of keys: see <kvilt/codec/descending.hpp> and its neighbours.
+inline std::string stored_shape_of(std::string_view key_shape) {
+    constexpr std::string_view descending = "user(kvilt descending ";
+    std::string shape(key_shape);
+    for (std::size_t at = 0; (at = shape.find(descending, at)) != std::string::npos;) {
+        shape.erase(at, descending.size());
+        std::size_t end = at;
+        for (int depth = 0; end < shape.size() && (depth != 0 || shape[end] != ')'); ++end)
+            depth += int{shape[end] == '('} - int{shape[end] == ')'};
+        shape.erase(end, 1);
+    }
+    for (const char* text : {"user(kvilt case-insensitive)", "user(kvilt path)"})
+        for (std::size_t at = 0; (at = shape.find(text, at)) != std::string::npos;)
+            shape.replace(at, std::string_view(text).size(), "string");
+    return shape;
+}
+
 inline void add_field_paths(std::set<std::string>& to, const typed::SchemaPart& part, const std::string& path) {
     if (part.text.starts_with('^')) return;
     for (const typed::SchemaPart& inner : part.type->parts) {
