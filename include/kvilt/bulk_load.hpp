@@ -139,7 +139,8 @@ public:
         /// Adds a row to the table.
         ///
         /// If the table has indexes, it must be empty and no row may be added twice; otherwise commit() fails with
-        /// Errc::exists.
+        /// Errc::exists. A load does not assign AutoIncrement ids: if the row's id is 0, commit() fails with
+        /// Errc::invalid_argument.
         template <class Table = Collection>
         void put(const typename Table::RowType& row) {
             using Access = detail::CollectionAccess;

@@ -746,6 +746,10 @@ private:
     // Adds a row and its index entries to `batch`. If the table has indexes, no row with the same key may exist yet.
     Result<void> add_row(Batch& batch, const Row& row, const PutOptions& options) const {
         return this->add_to_batch(batch, Kind::put, [&](const Definition& current) -> Result<void> {
+            if constexpr (has_sequence) // see check_has_id()
+                if (row.*partition == 0)
+                    return failure(Errc::invalid_argument, "bulk load",
+                                   "the row's id is 0, and a load assigns no ids: number the rows, or call insert()");
             const std::string key = key_of(row);
             KVILT_TRY(this->put_in_batch(batch, key, current.encode(row), options));
             for (const collections::IndexEntry& entry : indexes().entries_of_row(row, key))

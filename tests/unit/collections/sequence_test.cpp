@@ -63,17 +63,18 @@ TEST_CASE("the sequence passes ids that were chosen explicitly even if their row
     const auto load_row = [&](std::int8_t id) {
         BulkLoad load(store);
         load.in(tickets).put({id});
-        load.commit().value();
+        return error_of(load.commit());
     };
-    load_row(20);
+    CHECK(load_row(0) == Errc::invalid_argument);
+    CHECK(!load_row(20));
     CHECK(tickets.insert({}).value() == 21);
-    load_row(30);
+    CHECK(!load_row(30));
     CHECK(tickets.take(30).value());
     CHECK(tickets.insert({}).value() == 31);
-    load_row(40);
+    CHECK(!load_row(40));
     tickets.erase(tickets.query().from(35)).value();
     CHECK(tickets.insert({}).value() == 41);
-    load_row(50);
+    CHECK(!load_row(50));
     tickets.clear().value();
     CHECK(tickets.insert({}).value() == 51);
 }
