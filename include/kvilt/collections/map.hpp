@@ -456,7 +456,7 @@ public:
     /// A write that changes only the TTL is a change too. Other events are passed to `visit` as a single argument: an
     /// ErasedRows, a DroppedCollection or a RenamedCollection.
     ///
-    /// `visit` can return `void`, or a `Result<void>` whose error ends the call and is returned.
+    /// `visit` can return `void`, or any Result or Answer, whose error ends the call and is returned.
     ///
     /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
     /// @retval Errc::gap The commit dropped or renamed the map and `visit` does not accept that event, the rename

@@ -133,6 +133,12 @@ TEST_CASE("the error of a visitor ends the visit of a commit") {
     };
     CHECK(error_of(follow(feed, counts, fail)) == Errc::full);
     CHECK(calls == 1);
+
+    counts.put("c", 1).value();
+    const auto answer = [](const std::string&, std::optional<int>) {
+        return Answer<bool>(failure(Errc::io, "mirror"));
+    };
+    CHECK(error_of(follow(feed, counts, answer)) == Errc::io);
 }
 
 // https://github.com/cockroachdb/cockroach/issues/117518: a feed keeps naming a table that has been renamed.

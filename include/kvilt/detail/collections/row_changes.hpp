@@ -41,14 +41,17 @@ KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes w
 // The error for a visitor that has no overload for `event`.
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> unhandled_event(const CatalogueEvent& event);
 
+// Whether T is a Result or an Answer of any type.
+template <class T>
+concept IsResult = std::is_same_v<typename std::remove_cvref_t<T>::error_type, Error>;
+
 template <class Visitor, class... Arguments>
 Result<void> call_visitor(Visitor& visit, Arguments&&... arguments) {
-    if constexpr (std::is_same_v<std::invoke_result_t<Visitor&, Arguments...>, Result<void>>) {
-        return visit(std::forward<Arguments>(arguments)...);
-    } else {
+    if constexpr (IsResult<std::invoke_result_t<Visitor&, Arguments...>>)
+        KVILT_TRY(visit(std::forward<Arguments>(arguments)...));
+    else
         visit(std::forward<Arguments>(arguments)...);
-        return {};
-    }
+    return {};
 }
 
 template <class Commit, class Visitor>
