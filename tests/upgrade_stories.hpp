@@ -83,6 +83,13 @@ using ByBracket = Index<kvilt::computed<"bracket", version, bracket_of<version>>
 
 template <class Row, class... Indexes>
 using Users = kvilt::Table<Row, kvilt::PrimaryKey<&Row::id>, Indexes...>;
+template <class Row, class... Indexes>
+using NumberedUsers = Users<Row, kvilt::AutoIncrement, Indexes...>;
+
+template <class Table>
+inline constexpr bool has_sequence = false;
+template <class Row, class... Indexes>
+inline constexpr bool has_sequence<NumberedUsers<Row, Indexes...>> = true;
 
 // Calls visit(field of the row, field of the model) for the fields that the row's type has.
 template <class Row, class Visitor>
@@ -118,6 +125,7 @@ enum class Write { put, update, transaction, erase, clear };
 struct Program {
     int version = 0;
     std::function<Result<bool>(Write, int id, const Fields&)> write{}; // returns whether the row has changed
+    std::function<Result<int>(const Fields&)> insert{};                // empty unless the table has AutoIncrement
     std::function<Fields(const Fields& written, const Fields& stored)> result{};
     std::function<Result<std::string>(const Model&)> check{}; // returns what is wrong
     std::function<Result<void>(bool drops_index)> maintain{};
@@ -144,6 +152,8 @@ Program program_of(int version, S& store, Table table) {
         }
         return changed(kvilt::transact(store, [&](kvilt::Transaction<S>& t) { t.in(table).put(row); }));
     };
+    if constexpr (has_sequence<Table>)
+        program.insert = [table](const Fields& fields) mutable { return table.insert(row_of<Row>(0, fields)); };
     program.result = [](const Fields& written, const Fields& stored) {
         return overlay(row_of<Row>(0, written), stored);
     };
@@ -241,13 +251,14 @@ private:
         const auto rename =
             kvilt::migration<2>([](const Version3& row) { return row_of<Version4>(row.id, overlay(row, {})); });
         const auto open_table = [&]() -> Result<Program> {
-            using Third = Users<Version3, Index<&Version3::group>, UniqueIndex<&Version3::name>,
-                                Index<&Version3::note, &Version3::cents>>;
+            using Third = NumberedUsers<Version3, Index<&Version3::group>, UniqueIndex<&Version3::name>,
+                                        Index<&Version3::note, &Version3::cents>>;
             switch (version) {
             case 0:
                 return made(Users<Version0, Index<&Version0::group>, Index<&Version0::cents>>::open(in, "users"));
             case 1:
-                return made(Users<Version1, UniqueIndex<&Version1::badge>, Index<&Version1::tags>>::open(in, "users"));
+                return made(
+                    NumberedUsers<Version1, UniqueIndex<&Version1::badge>, Index<&Version1::tags>>::open(in, "users"));
             case 2:
                 return made(Users<Version2>::open(in, "users"));
             case 3:
@@ -255,7 +266,8 @@ private:
             case 4:
                 return made(Third::open(in, "users", to_cents));
             default:
-                if (step_ % 2 == 0) return made(Users<Version4, ByBracket<1>>::open(in, "users", to_cents, rename));
+                if (step_ % 2 == 0)
+                    return made(NumberedUsers<Version4, ByBracket<1>>::open(in, "users", to_cents, rename));
                 return made(
                     Users<Version4, Index<&Version4::title>, ByBracket<2>>::open(in, "users", to_cents, rename));
             }
@@ -352,14 +364,16 @@ private:
     void write(std::size_t slot) {
         const Program& program = *programs_[slot];
         const auto kind = below(40) == 0 ? Write::clear : static_cast<Write>(below(4));
-        const auto id = static_cast<int>(below(8));
+        int id = 1 + static_cast<int>(below(8));
+        if (id == 8) id = std::max(id, last_inserted_);
         Fields fields{"name " + std::to_string(below(30)), static_cast<std::int64_t>(below(100)) - 50,
                       static_cast<int>(below(3)), std::nullopt, "note " + std::to_string(below(3))};
         if (below(2) == 0) fields.badge = static_cast<int>(below(20));
         if (fields.badge) fields.tags = {*fields.badge % 3, fields.group};
         log_ += "write" + std::to_string(static_cast<int>(kind)) + ":" + std::to_string(id) + "@" +
                 std::to_string(slot) + " ";
-        const Result<bool> written = program.write(kind, id, fields);
+        const bool inserts = kind == Write::put && program.insert && id % 2 == 1;
+        const Result<bool> written = inserts ? insert(program, fields, id) : program.write(kind, id, fields);
         if (!written) {
             const Errc code = written.error().code;
             const bool is_alone = !programs_[1 - slot] && World::processes == 1 && !is_outdated(program.version);
@@ -376,6 +390,15 @@ private:
             model_.erase(id);
         else
             model_[id] = program.result(fields, model_[id]);
+    }
+
+    // Sets `id` to the id of the new row.
+    Result<bool> insert(const Program& program, const Fields& fields, int& id) {
+        KVILT_TRY_ASSIGN(assigned, program.insert(fields));
+        log_ += "inserted:" + std::to_string(assigned) + " ";
+        if (assigned <= last_inserted_ || model_.lower_bound(assigned) != model_.end()) fail("an id was reused");
+        id = last_inserted_ = assigned;
+        return true;
     }
 
     void maintain(std::size_t slot) {
@@ -434,6 +457,7 @@ private:
     Bug bug_;
     std::array<std::optional<Program>, 2> programs_{};
     Model model_{};
+    int last_inserted_ = 0;
     std::uint32_t migration_ = 0;
     bool is_wide_ = false;
     std::size_t step_ = 0;
