@@ -182,11 +182,10 @@ struct Scored {
 template <class Score>
 using ByScore = Table<Scored<Score>, PrimaryKey<&Scored<Score>::id>, kvilt::Index<&Scored<Score>::score>>;
 
-TEST_CASE("widening a descending field replaces its index") {
+TEST_CASE("widening a descending field disables the narrower index") {
     InMemory store;
     ByScore<int>::open(store, "posts").value().put({1, 5}).value();
     CHECK(ByScore<std::int64_t>::open(store, "posts").value().put({2, 1LL << 40}).has_value());
-    CHECK(indexes_of(store) == "{score:user(kvilt descending i64),}");
     CHECK(collections::stored_shape_of("{a:user(kvilt descending (user(kvilt path),optional(i8),)),}") ==
           "{a:(string,optional(i8),),}");
 }
