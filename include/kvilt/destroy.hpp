@@ -39,7 +39,8 @@ struct DestroyOptions {
 /// Errc::incompatible. It never opens with part of its data. Call destroy() again to finish. Of the errors below, only
 /// Errc::io and Errc::full can occur after something has been changed.
 ///
-/// @retval Errc::locked The store, or one of its shards or nodes, is open in this process or another.
+/// @retval Errc::locked The store, or one of its shards or nodes, is open in this process or another, or its directory
+///     was replaced while the call waited for the lock.
 /// @retval Errc::incompatible `directory` holds a backup, a LevelDB or RocksDB database, or a store of a newer version
 ///     of kvilt; or a node directory belongs to another store.
 /// @retval Errc::corruption The directory has files or subdirectories that are named like a store's, but nothing

@@ -48,7 +48,8 @@ public:
         if (!there) return {};
         KVILT_TRY(inspect()); // first without the lock, which would create a file in someone else's directory
         if (!is_store_ && !names_.empty() && names_ != Names{"LOCK"}) return {};
-        KVILT_TRY(lock(directory_));
+        if (auto locked = lock(directory_); !locked)
+            return files_.exists(directory_) == false ? Result<void>() : locked; // another call may have been faster
         KVILT_TRY(inspect());
         if (is_store_) {
             if (has_nodes_) KVILT_TRY(find_nodes());
@@ -69,6 +70,18 @@ private:
 
     bool has(Bytes name) const { return std::find(names_.begin(), names_.end(), name) != names_.end(); }
     bool has(bool (*matches)(Bytes)) const { return std::any_of(names_.begin(), names_.end(), matches); }
+
+    // A node's directory outlives its store if it is a mount point or a symbolic link, or holds the user's files.
+    bool has_node_with_data() const {
+        for (const std::string& name : names_) {
+            if (!is_node(name)) continue;
+            const auto inner = files_.list(directory_ + "/" + name);
+            if (!inner && inner.error() != Errc::not_found && inner.error().os_code != ENOTDIR) return true;
+            for (const std::string& file : inner.value_or(Names()))
+                if (file == "CURRENT" || has_records(file)) return true;
+        }
+        return false;
+    }
 
     Result<std::string> head_of(const std::string& name) const {
         KVILT_TRY_ASSIGN(file, files_.open(directory_ + "/" + name, OpenMode::read));
@@ -104,7 +117,7 @@ private:
                 KVILT_TRY_ASSIGN(header, head_of(name));
                 is_store_ = FileHeader::read(header, "man").has_value();
             }
-        if (is_store_ || (!has("CURRENT") && !has(has_records) && !has(is_node))) return {};
+        if (is_store_ || (!has("CURRENT") && !has(has_records) && !has_node_with_data())) return {};
         return failure(Errc::corruption, "destroy store",
                        directory_ + " has no manifest, so its contents may not belong to a store: delete them by hand");
     }
@@ -115,8 +128,12 @@ private:
         KVILT_TRY_ASSIGN(held, files_.open_directory(directory));
         const engine::StoreDirectory disk{
             .files = std::move(held), .environment = options_.environment, .directory = directory};
-        KVILT_TRY_ASSIGN(taken, engine::lock_directory(disk, LockMode::exclusive, to_us(options_.lock_timeout)));
-        locks_.push_back(std::move(taken));
+        auto taken = engine::lock_directory(disk, LockMode::exclusive, to_us(options_.lock_timeout));
+        if (disk.was_replaced(files_)) // files are deleted by path, so the lock would protect the wrong directory
+            return failure(Errc::locked, "destroy store",
+                           directory + " was replaced during the wait for its lock: check what it holds now");
+        if (!taken) return std::unexpected(std::move(taken).error());
+        locks_.push_back(std::move(*taken));
         locked_.push_back(id);
         return {};
     }

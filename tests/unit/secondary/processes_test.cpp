@@ -1,4 +1,6 @@
 // Tests secondaries and the lock queue on a real disk.
+#include <kvilt/destroy.hpp>
+
 #include <doctest/doctest.h>
 
 #include "../../from_environment.hpp"
@@ -153,5 +155,50 @@ TEST_CASE("a store waits for earlier arrivals even if the lock is free") {
     SUBCASE("until its timeout") {
         CHECK(S::open(place.path(), {.lock_timeout = 30ms}, environment));
         CHECK(clock.now == 30ms);
+    }
+}
+
+TEST_CASE("a wait for the lock notices that the directory was removed or replaced") {
+    using S = numbered_commits::Log;
+    const TemporaryDirectory place;
+    const std::string path = place / "store";
+    SteppingClock clock;
+    Environment environment = Environment::system();
+    environment.clock = &clock;
+    S holder = S::open(path).value();
+    holder.put("key", "old").value();
+    const auto remove = [&] {
+        holder.close().value();
+        destroy(path).value();
+    };
+    const auto replace = [&] {
+        holder.close().value();
+        environment.files->rename(path, place / "old").value();
+        holder = S::open(path).value();
+        holder.put("key", "new").value();
+    };
+    const auto during_wait = [&](std::function<void()> change) {
+        clock.after_sleep = [&, change] {
+            if (clock.now == 5ms) change();
+            if (clock.now == 20ms) static_cast<void>(holder.close());
+        };
+    };
+
+    SUBCASE("open creates a store that was destroyed") {
+        during_wait(remove);
+        CHECK(!S::open(path, {.lock_timeout = 1h}, environment).value().contains("key").value());
+    }
+    SUBCASE("open waits for the store that is now at the path") {
+        during_wait(replace);
+        CHECK(S::open(path, {.lock_timeout = 1h}, environment).value().get("key").value() == "new");
+    }
+    SUBCASE("destroy succeeds if another call was faster") {
+        during_wait(remove);
+        CHECK(destroy(path, {.lock_timeout = 1h, .environment = environment}));
+    }
+    SUBCASE("destroy spares a store that it has not locked") {
+        during_wait(replace);
+        CHECK(!destroy(path, {.lock_timeout = 1h, .environment = environment}));
+        CHECK(S::open(path, {.create = false}).error() == Errc::locked);
     }
 }

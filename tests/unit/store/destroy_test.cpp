@@ -119,6 +119,38 @@ TEST_CASE("destroy checks every shard before it deletes any") {
     CHECK(world.files().list("disk").value().empty());
 }
 
+TEST_CASE("destroy can be repeated if the directory of a shard remains") {
+    MemoryWorld world;
+    create<Shards>(world.environment(), one_shard_elsewhere);
+    write_file(world.files(), "store/shard-0/notes");
+    destroy_in(world, "store", {"disk"}).value();
+    CHECK(destroy_in(world, "store", {"disk"}));
+    CHECK(world.files().list("store/shard-0").value() == Names{"notes"});
+}
+
+TEST_CASE("a sharded store is not created around a shard of an earlier store") {
+    MemoryWorld world;
+    const auto open = [&] { return Shards::open("store", one_shard_elsewhere, world.environment()); };
+    Batch batch;
+    for (int n = 0; n < 20; ++n) batch.put(std::to_string(n), "value");
+    open().value().apply(batch, {.sync = true}).value();
+
+    SUBCASE("after destroy() was not told about that shard") {
+        destroy_in(world).value();
+        for (int attempt = 0; attempt < 2; ++attempt) CHECK(error_of(open()) == Errc::incompatible);
+        destroy_in(world, "disk").value();
+        CHECK(open());
+    }
+    SUBCASE("while the disk with the store's directory is not mounted") {
+        world.files().rename("store", "unmounted").value();
+        CHECK(error_of(open()) == Errc::incompatible);
+        remove_tree(world.files(), "store").value();
+        world.files().rename("unmounted", "store").value();
+        const auto store = open().value();
+        for (int n = 0; n < 20; ++n) CHECK(store.contains(std::to_string(n)).value());
+    }
+}
+
 // Returns what is wrong with the state that an interrupted destroy() has left, and with finishing the job.
 template <class S>
 std::string check_interrupted(MemoryWorld& world, const typename S::Options& options) {

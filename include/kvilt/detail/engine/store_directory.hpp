@@ -30,6 +30,9 @@ struct StoreDirectory {
     // Returns an error if the open store's files have been deleted. The store would keep working, but its data would
     // vanish on close.
     KVILT_DECL Result<void> check_present() const;
+
+    // Returns true if `directory` no longer leads to the directory that `files` holds open. `live` must not be `files`.
+    KVILT_DECL bool was_replaced(const FileSystem& live) const;
 };
 
 // The format slot that records a shard's number when each shard has its own directory, so that shards cannot be mixed
@@ -60,7 +63,8 @@ struct DirectoryOptions {
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> store_exists(const std::string& directory);
 
 // Creates the directory if necessary and allowed, locks it, and reads the manifest. Returns false if it does not
-// contain a store yet and the caller may create one.
+// contain a store yet and the caller may create one. Starts over if the directory is removed or replaced during the
+// wait for its lock, because the lock then belongs to a directory that the caller did not ask for.
 KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const DirectoryOptions& options);
 
 template <class Options>

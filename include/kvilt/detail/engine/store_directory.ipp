@@ -17,6 +17,13 @@ KVILT_DECL Result<void> StoreDirectory::check_present() const {
     return {}; // a failure of exists() is not evidence of deletion
 }
 
+KVILT_DECL bool StoreDirectory::was_replaced(const FileSystem& live) const {
+    const auto now = live.identify(directory);
+    if (!now) return now.error() == Errc::not_found;
+    const auto held = files->identify(directory);
+    return held ? *held != *now : held.error() == Errc::not_found;
+}
+
 KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Formats& wanted) {
     const Formats& stored = disk.manifest->state().formats;
     const auto format_in = [](const Formats& formats, const std::string& slot) -> std::string {
@@ -82,9 +89,18 @@ KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const Directo
     KVILT_TRY_ASSIGN(held, files.open_directory(disk.directory));
     disk.files = std::move(held);
     disk.environment.files = disk.files.get();
-    KVILT_TRY_ASSIGN(
-        lock, lock_directory(disk, options.read_only ? LockMode::shared : LockMode::exclusive, options.lock_wait_us));
-    disk.lock = std::move(lock);
+    const std::uint64_t begin_us = to_us(disk.environment.clock->monotonic_time());
+    auto lock = lock_directory(disk, options.read_only ? LockMode::shared : LockMode::exclusive, options.lock_wait_us);
+    if (options.lock_wait_us != 0 && disk.was_replaced(files)) {
+        const std::uint64_t waited_us = to_us(disk.environment.clock->monotonic_time()) - begin_us;
+        DirectoryOptions again = options;
+        again.lock_wait_us -= std::min(again.lock_wait_us, waited_us);
+        if (lock) lock->reset();
+        disk.environment.files = &files;
+        return open_store_directory(disk, std::as_const(again));
+    }
+    if (!lock) return std::unexpected(std::move(lock).error());
+    disk.lock = std::move(*lock);
     auto manifest = Manifest::read(disk.environment, disk.directory);
     if (!manifest && manifest.error() == Errc::not_found && creates) return false;
     if (!manifest) return std::unexpected(std::move(manifest).error());

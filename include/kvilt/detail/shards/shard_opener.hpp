@@ -39,6 +39,7 @@ public:
         each.create = !known;
         each.error_if_exists = false; // an interrupted creation leaves empty shards behind
         for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).check());
+        if (!known) KVILT_TRY(check_none_lost(nodes));
         for (const NodeSpec& node : nodes) {
             auto recovery = begin(each, node);
             if (!recovery) return std::unexpected(std::move(recovery).error());
@@ -78,11 +79,40 @@ private:
         LogPosition cut;
     };
 
-    engine::NodeOwner owner_of(const NodeList& nodes, std::size_t shard) const {
-        FileSystem& files = *disk_.environment.files;
+    std::string directory_of(const NodeList& nodes, std::size_t shard) const {
         const std::string& chosen = nodes[NodeId{static_cast<std::uint32_t>(shard)}].directory;
-        return {files, disk_.directory, disk_.manifest ? disk_.manifest->identity() : 0,
-                chosen.empty() ? shard_directory(disk_.directory, shard) : files.absolute(chosen)};
+        return chosen.empty() ? shard_directory(disk_.directory, shard) : disk_.environment.files->absolute(chosen);
+    }
+
+    engine::NodeOwner owner_of(const NodeList& nodes, std::size_t shard) const {
+        return {*disk_.environment.files, disk_.directory, disk_.manifest ? disk_.manifest->identity() : 0,
+                directory_of(nodes, shard)};
+    }
+
+    // Runs if the top-level manifest is missing. Every shard gets its manifest before any shard gets a log or an
+    // SSTable, so such a file proves that a missing shard was lost or destroyed. Creating that shard would open the
+    // store with part of its data, and recovery would truncate the other shards at their first cross-shard batch.
+    Result<void> check_none_lost(const NodeList& nodes) const {
+        std::string used;
+        std::string missing;
+        for (std::size_t shard = 0; shard < nodes.size(); ++shard) {
+            const std::string directory = directory_of(nodes, shard);
+            const auto names = disk_.environment.files->list(directory);
+            if (!names && names.error() != Errc::not_found) return std::unexpected(names.error());
+            bool exists = false;
+            if (names)
+                for (const std::string& name : *names) {
+                    const bool has_records = name.starts_with("log-") || name.starts_with("table-");
+                    if (has_records) used = directory;
+                    exists = exists || has_records || name == "CURRENT";
+                }
+            if (!exists) missing = directory;
+        }
+        if (used.empty() || missing.empty()) return {};
+        if (options_.error_if_exists) return engine::store_exists(used);
+        return failure(Errc::incompatible, "open store",
+                       used + " holds a shard of an earlier store, but " + missing +
+                           " does not: put the missing shard back, or destroy() the remaining ones");
     }
 
     // If the user chose the shard's directory, its manifest records the shard number, so that swapped directories are
