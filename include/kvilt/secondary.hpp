@@ -68,7 +68,8 @@ using SecondaryOf = BasicDatabase<
 /// until the secondary is refreshed or closed. See docs/guides/processes.md.
 ///
 /// @param directory The directory that holds the store's files.
-/// @param options The options of the database. `read_only`, `create` and `lock_timeout` are ignored.
+/// @param options The options of the database. `read_only`, `create`, `error_if_exists` and `lock_timeout` are
+///     ignored.
 /// @retval Errc::not_found No store exists in `directory`.
 /// @retval Errc::incompatible The files were written with different policies or by a newer version of kvilt.
 /// @retval Errc::corruption A file is damaged or missing. The activity of a writer never causes this error.
@@ -80,6 +81,7 @@ template <std::same_as<Database> S = Database>
     const Environment environment = options.environment != nullptr ? *options.environment : Environment::system();
     const std::string path = environment.files->absolute(directory);
     options.read_only = true;
+    options.error_if_exists = false;
     return secondary::start<S>({environment, {path}}, [path, options](const Environment& frozen) {
         DatabaseOptions chosen = options;
         chosen.environment = &frozen;
@@ -96,8 +98,8 @@ template <std::same_as<Database> S = Database>
 /// @tparam S The writer's type of store. It must be on disk and must not be replicated.
 /// @tparam Handle The type of the result. Pass Database if `S` has all the capabilities of a Database.
 /// @param directory The directory that holds the store's files.
-/// @param options The store's options. `partition` must match the writer's. `read_only`, `create` and `lock_timeout`
-///     are ignored.
+/// @param options The store's options. `partition` must match the writer's. `read_only`, `create`,
+///     `error_if_exists` and `lock_timeout` are ignored.
 /// @param environment The file system, clock and executor to use. These must outlive the secondary.
 /// @retval other The errors of the overload for Database: Errc::not_found, Errc::incompatible, Errc::corruption,
 ///     Errc::unavailable, Errc::invalid_option, Errc::io.
@@ -112,6 +114,7 @@ template <class S, class Handle = SecondaryOf<S>>
         FileSystem& files = *environment.files;
         const std::string path = files.absolute(directory);
         options.read_only = true;
+        options.error_if_exists = false;
         KVILT_TRY(S::Composition::validate(options));
         secondary::Primary primary{environment, {path}};
         if constexpr (S::template has<Capability::sharded>) {

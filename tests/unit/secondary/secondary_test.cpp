@@ -139,6 +139,7 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a value that a secondary read from the WA
     CHECK(reader.get("key").value() == "new");
     CHECK(reader.verify().value() > 0);
     CHECK(!writer.refresh().value());
+    CHECK(open_secondary("store", {.error_if_exists = true, .environment = &environment}));
 }
 
 // https://github.com/facebook/rocksdb/issues/7815, https://github.com/facebook/rocksdb/issues/12821
@@ -208,27 +209,42 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a table in a secondary notices a new sche
     CHECK(parcels.get(1).value()->zone == 7);
 }
 
-TEST_CASE("a secondary never sees an index of a sharded table without its entries") {
-    commits::Shards::Options options{.partition = {.shards = 2}};
-    const auto catalogue_shard = [&] {
+// Tests invariant 5 of FrozenFiles.
+TEST_CASE("a secondary of a sharded store sees rows and index entries that match its catalogue") {
+    const commits::Shards::Options options{.partition = {.shards = 3}};
+    bool starts_indexed = false;
+    std::function<void(Database&, int)> change;
+    SUBCASE("while an index is built") {
+        change = [](Database& db, int) { Parcels::open(db, "parcels").value(); };
+    }
+    SUBCASE("while an index is dropped") {
+        starts_indexed = true;
+        change = [](Database& db, int) { UnindexedParcels::open(db, "parcels").value().drop_index({"zone"}).value(); };
+    }
+    SUBCASE("while a field is added") {
+        change = [](Database& db, int id) {
+            Table<LabelledParcel, PrimaryKey<&LabelledParcel::id>>::open(db, "parcels").value().put({id, id}).value();
+        };
+    }
+    for (int moment = 1, calls = 1; calls >= moment; moment += 3) {
         MemoryWorld world;
-        const auto store = commits::Shards::open("store", options, world.environment()).value();
-        return detail::BackendAccess::backend(store).shard_index(map_catalogue_key);
-    };
-    while (catalogue_shard() == 0) ++options.partition.shards; // another shard must be copied before the catalogue
-    for (std::uint64_t moment = 1, calls = 1; calls >= moment; moment += 3) {
-        MemoryWorld world;
-        Database db = commits::Shards::open("store", options, world.environment()).value();
-        // A single row in varying shards. The index entries of several rows would be one atomic cross-shard batch.
-        UnindexedParcels::open(db, "parcels").value().put({static_cast<int>(moment), 7}).value();
+        auto store = commits::Shards::open("store", options, world.environment()).value();
+        // One shard must be copied before the catalogue, and one after it.
+        REQUIRE(detail::BackendAccess::backend(store).shard_index(map_catalogue_key) == 1);
+        Database db = std::move(store);
+        // A single row, because the entries of several rows would be one atomic cross-shard batch. Both fields vary,
+        // so that the row and its index entry land in varying shards.
+        UnindexedParcels::open(db, "parcels").value().put({moment, moment}).value();
+        if (starts_indexed) Parcels::open(db, "parcels").value();
         calls = 0;
         world.on_call([&](const Call&) {
-            if (++calls == moment) Parcels::open(db, "parcels").value();
+            if (++calls == moment) change(db, moment);
         });
         auto reader = open_secondary<commits::Shards, Database>("store", options, world.environment());
         world.on_call({});
-        if (const auto parcels = Parcels::open(reader.value(), "parcels"))
-            CHECK(parcels->by<&Parcel::zone>(7).count().value() == 1);
+        CHECK(UnindexedParcels::open(reader.value(), "parcels").value().get(moment).value());
+        if (const auto parcels = Parcels::open(*reader, "parcels"))
+            CHECK(parcels->by<&Parcel::zone>(moment).count().value() == 1);
         else
             CHECK(parcels.error() == Errc::read_only);
     }
