@@ -20,6 +20,7 @@ struct Opaque {
 
 template <>
 struct kvilt::ValueCodec<export_test::Opaque> {
+    static constexpr std::string_view schema = "opaque 1";
     static void append(std::string& to, const export_test::Opaque& value) { to += value.bytes; }
     static Result<export_test::Opaque> decode(Bytes bytes) { return export_test::Opaque{std::string(bytes)}; }
 };
