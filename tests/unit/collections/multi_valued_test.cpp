@@ -1,5 +1,6 @@
 // Tests multi-valued indexes and indexes on computed keys.
 #include <kvilt/codec/descending.hpp>
+#include <kvilt/detail/collections/schema/row_fields.hpp>
 #include <kvilt/env/manual_clock.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/table.hpp>
