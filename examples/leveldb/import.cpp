@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
+#include <cstring>
 #include <fcntl.h>
 #include <filesystem>
 #include <iostream>
@@ -56,12 +57,25 @@ void copy_files(const fs::path& from, const fs::path& to) {
     }
 }
 
+// A crash can leave an SSTable whose number LevelDB assigns again. Writing through its link would change the original.
+struct ReplacesLinks : leveldb::EnvWrapper {
+    ReplacesLinks() : EnvWrapper(Default()) {}
+
+    leveldb::Status NewWritableFile(const std::string& path, leveldb::WritableFile** file) override {
+        if (::unlink(path.c_str()) != 0 && errno != ENOENT) return leveldb::Status::IOError(path, std::strerror(errno));
+        return EnvWrapper::NewWritableFile(path, file);
+    }
+};
+
 std::uint64_t copy_entries(const fs::path& from, const fs::path& to) {
+    ReplacesLinks env;
     leveldb::Options options;
+    options.env = &env;
     options.paranoid_checks = true;
     leveldb::DB* opened = nullptr;
     check(kvilt_leveldb::open_original(options, from, &opened)); // fails if the database has a custom comparator
     const std::unique_ptr<leveldb::DB> source(opened);
+    options.env = leveldb::Env::Default();
     options.create_if_missing = true;
     options.write_buffer_size = 64 << 20;
     check(leveldb::DB::Open(options, to, &opened));

@@ -296,6 +296,10 @@ def check_importer(library, importer, root):
     db.put(b"only in the log", b"1")
     refused(original, imported, "lock")
     db.close()
+    last = max(int(os.path.basename(path).split(".")[0]) for path in glob.glob(original + "/[0-9]*"))
+    for number in range(last + 1, last + 6):  # as left by a crash; recovery assigns these numbers again
+        with open(f"{original}/{number:06}.ldb", "wb") as orphan:
+            orphan.write(b"unfinished")
     before = files_of(original)
     in_child(library, check_errors, root + "/errors", original)
     subprocess.run([importer, original, imported], check=True)
