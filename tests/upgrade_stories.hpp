@@ -118,6 +118,8 @@ Fields overlay(Row row, Fields fields) {
     return fields;
 }
 
+inline Version4 with_title(const Version3& row) { return row_of<Version4>(row.id, overlay(row, {})); }
+
 using Model = std::map<int, Fields>;
 enum class Write { put, update, transaction, erase, clear };
 
@@ -131,6 +133,19 @@ struct Program {
     std::function<Result<void>(bool drops_index)> maintain{};
 };
 
+// Returns how the rows and indexes of `table` differ from the model, or an empty string.
+template <class Table>
+Result<std::string> compare(const Table& table, const Model& model) {
+    for (const auto& [id, fields] : model) {
+        KVILT_TRY_ASSIGN(row, table.get(id));
+        if (!row || overlay(*row, fields) != fields) return "row " + std::to_string(id) + " has lost a field";
+        KVILT_TRY_ASSIGN(count, table.query(id).count());
+        if (count != 1) return "row " + std::to_string(id) + " is miscounted";
+    }
+    KVILT_TRY_ASSIGN(rows, table.verify());
+    return rows == model.size() ? "" : "an erased row has returned";
+}
+
 template <class S, class Table>
 Program program_of(int version, S& store, Table table) {
     using Row = typename Table::RowType;
@@ -141,7 +156,12 @@ Program program_of(int version, S& store, Table table) {
     program.write = [&store, table, changed](Write kind, int id, const Fields& fields) mutable -> Result<bool> {
         const Row row = row_of<Row>(id, fields);
         if (kind == Write::put) return changed(table.put(row));
-        if (kind == Write::update) return table.update(id, [&](Row& old) { old = row; });
+        const auto assign = [&](Row& old) { old = row; };
+        if (kind == Write::update && id % 2 == 0) return table.update(id, assign);
+        if (kind == Write::update) {
+            KVILT_TRY_ASSIGN(updated, table.update_and_get(id, assign));
+            return updated && overlay(*updated, {}) == overlay(row, {});
+        }
         if (kind == Write::erase) return changed(table.erase(id));
         if (kind == Write::clear) return changed(table.clear());
         if (id % 2 == 0) {
@@ -157,14 +177,7 @@ Program program_of(int version, S& store, Table table) {
     program.result = [](const Fields& written, const Fields& stored) {
         return overlay(row_of<Row>(0, written), stored);
     };
-    program.check = [table](const Model& model) -> Result<std::string> {
-        for (const auto& [id, fields] : model) {
-            KVILT_TRY_ASSIGN(row, table.get(id));
-            if (!row || overlay(*row, fields) != fields) return "row " + std::to_string(id) + " has lost a field";
-        }
-        KVILT_TRY_ASSIGN(rows, table.verify());
-        return rows == model.size() ? "" : "an erased row has returned";
-    };
+    program.check = [table](const Model& model) { return compare(table, model); };
     program.maintain = [table](bool drops_index) mutable -> Result<void> {
         if (drops_index)
             KVILT_TRY(table.drop_index({"group"}));
@@ -193,7 +206,8 @@ struct Totals {
 };
 
 // `World` has: static processes; S& store(process); bool crashes_during(random, action), which runs the action, and
-// returns true if it has then replaced the stores by those of a crash at some moment of it.
+// returns true if it has then replaced the stores by those of a crash at some moment of it. A local World also has
+// secondary(), which returns a refreshed secondary of the store.
 template <class World>
 class Story {
 public:
@@ -248,8 +262,7 @@ private:
             row.cents *= 100;
             return row;
         });
-        const auto rename =
-            kvilt::migration<2>([](const Version3& row) { return row_of<Version4>(row.id, overlay(row, {})); });
+        const auto rename = kvilt::migration<2>(with_title);
         const auto open_table = [&]() -> Result<Program> {
             using Third = NumberedUsers<Version3, Index<&Version3::group>, UniqueIndex<&Version3::name>,
                                         Index<&Version3::note, &Version3::cents>>;
@@ -422,6 +435,25 @@ private:
         if (found && migration_of(programs_[slot]->version) == migration_ && !found->empty()) fail(*found);
         const bool may_be_refused = World::processes > 1 || is_outdated(programs_[slot]->version);
         if (!found && (found.error() != Errc::incompatible || !may_be_refused)) fail(found.error().message());
+        if constexpr (requires { world_.secondary(); }) {
+            const Result<std::string> seen = read_secondary(world_.secondary());
+            if (!seen || !seen->empty()) fail("in a secondary: " + (seen ? *seen : seen.error().message()));
+        }
+    }
+
+    // Reads the table with a type that has every field, and with the migrations that the writer has applied.
+    template <class Secondary>
+    Result<std::string> read_secondary(Secondary& secondary) {
+        const auto read = [&](const auto& table) -> Result<std::string> {
+            KVILT_TRY(table);
+            KVILT_TRY_ASSIGN(bytes, table->approximate_size());
+            if (bytes == 0 && !model_.empty()) return "the table has no size";
+            return compare(*table, model_);
+        };
+        const auto to_cents = kvilt::migration<1>([](Version3 row) { return row.cents *= 100, row; });
+        if (migration_ == 0) return read(Users<Version3>::open(secondary, "users"));
+        if (migration_ == 1) return read(Users<Version3>::open(secondary, "users", to_cents));
+        return read(Users<Version4>::open(secondary, "users", to_cents, kvilt::migration<2>(with_title)));
     }
 
     void plant_bug() {

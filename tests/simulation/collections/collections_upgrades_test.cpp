@@ -1,5 +1,6 @@
 // Runs upgrade scenarios on a local store with one or three shards, with power loss and killed processes.
 #include <kvilt/kvilt.hpp>
+#include <kvilt/secondary.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
@@ -26,6 +27,12 @@ public:
 
     S& store(std::size_t) { return *store_; }
 
+    SecondaryOf<S>& secondary() {
+        if (!secondary_) secondary_.emplace(open_secondary<S>("store", options_, world_->environment()).value());
+        secondary_->refresh().value();
+        return *secondary_;
+    }
+
     template <class Action>
     bool crashes_during(std::mt19937_64& random, Action action) {
         store_->sync().value(); // so every acknowledged write must survive
@@ -38,6 +45,7 @@ public:
         action();
         world_->on_call({});
         if (crashed == nullptr) return false;
+        secondary_.reset();
         store_.reset();
         world_ = std::move(crashed);
         store_.emplace(S::open("store", options_, world_->environment()).value());
@@ -48,6 +56,7 @@ private:
     S::Options options_;
     std::unique_ptr<MemoryWorld> world_ = std::make_unique<MemoryWorld>(MemoryWorld::Options{.file_bytes_max = 1_MiB});
     std::optional<S> store_{};
+    std::optional<SecondaryOf<S>> secondary_{};
 };
 
 } // namespace
