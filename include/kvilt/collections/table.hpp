@@ -103,7 +103,8 @@ public:
     /// @retval Errc::locked An index must be built or a migration run, but this process has the table open with a
     ///     different type or different indexes.
     /// @retval Errc::invalid_argument A migration changed a row's primary key, a key or index field is not one of the
-    ///     row's stored fields, or the call was made inside a transaction on `store`.
+    ///     row's stored fields, two indexes have the same computed key name and version, or the call was made
+    ///     inside a transaction on `store`.
     /// @retval Errc::read_only An index must be built, but the store is read-only or is a replica.
     /// @retval Errc::closed The store is closed.
     /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,

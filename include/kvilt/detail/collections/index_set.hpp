@@ -181,7 +181,9 @@ public:
                 bool same = false;
                 KVILT_TRY(detail::view_value(backend, entry.key, pinned.at(),
                                              [&](Bytes found) { same = found == entry.value; }));
-                if (!same) return disagreement("a row is missing from an index");
+                if (!same)
+                    return disagreement("a row is missing from an index; if the index has a computed key whose "
+                                        "function has changed, raise its version");
             }
             return {};
         };
