@@ -60,7 +60,7 @@ private:
     static std::vector<LogPosition> ends_of(Backend& backend) {
         std::vector<LogPosition> ends;
         for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
-            ends.push_back(backend.engine_at(shard).log_end());
+            ends.push_back(backend.engine_at(shard).published_log_end());
         return ends;
     }
     Sequence mark_of([[maybe_unused]] std::size_t shard) const {

@@ -434,6 +434,30 @@ TEST_CASE("a subscriber blocks until there is a new commit") {
     CHECK(!feed.next().value());
 }
 
+TEST_CASE("a feed that starts while a commit is logged but not yet published has no gap") {
+    MemoryWorld world;
+    auto store = test_stores::SharedFeedTree::open("store", {}, world.environment()).value();
+    store.put("before", "").value();
+    auto& local = kvilt::detail::BackendAccess::backend(store).engine_at(0);
+    auto& writer = local.writer();
+    Batch batch;
+    batch.put("during", "");
+    const auto fill = [&](char* at, Sequence first) { writer.copy_numbered(at, batch.bytes(), first); };
+    std::optional<decltype(subscribe(store))> feed;
+    std::jthread subscriber;
+    {
+        const kvilt::detail::MutexLock lock(local.state().writer);
+        const auto staged = writer.stage(FrameKind::records, batch.bytes().size(), 1, fill);
+        writer.commit(staged).value();
+        subscriber = std::jthread([&] { feed.emplace(subscribe(store)); });
+        std::this_thread::sleep_for(50ms);
+        writer.publish(staged);
+    }
+    subscriber.join();
+    store.put("after", "").value();
+    CHECK(feed->value().next().value());
+}
+
 TEST_CASE("history is copied on a file system without hard links") {
     MemoryWorld world;
     world.inject({.kind = CallKind::link, .os_code = EPERM, .for_ever = true});

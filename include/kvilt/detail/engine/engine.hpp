@@ -496,7 +496,12 @@ public:
 
     // Returns the sequence of the newest record visible to readers.
     Sequence last_sequence() const noexcept { return state_->published.load(); }
-    LogPosition log_end() const noexcept { return state_->log->end(); }
+    // Returns the end of the last published commit. The lock is needed because a commit is logged before it is
+    // published.
+    LogPosition published_log_end() const KVILT_EXCLUDES(writer_lock) {
+        const detail::MutexLock lock(state_->writer);
+        return state_->log->end();
+    }
     const StoreDirectoryOf<P>& disk() const noexcept { return state_->disk; }
     bool healthy() const noexcept { return state_->health.healthy(); }
     Result<void> check_writable() const { return state_->health.check_writable(); }

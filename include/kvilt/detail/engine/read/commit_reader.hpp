@@ -21,8 +21,8 @@ struct HistoryPosition {
     LogPosition log{};          // at or before the next frame
 };
 
-// Returns the position just after the last commit that `snapshot` sees. `end` must be a log end position that was read
-// before the snapshot was taken.
+// Returns the position just after the last commit that `snapshot` sees. `end` must have been read from
+// Engine::published_log_end() before the snapshot was taken.
 template <class P>
 HistoryPosition current_position(Engine<P>& engine, LogPosition end, Sequence snapshot) {
     return {engine.state().log->history().timeline().id, snapshot, end};
