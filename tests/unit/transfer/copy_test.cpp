@@ -171,16 +171,26 @@ TEST_CASE("a live copy keeps up with a busy thread") {
     MemoryWorld world;
     auto old = open<Old>(world, "old");
     auto moved = open<New>(world, "new");
-    std::atomic<bool> stop = false;
+    // The writer gets a quota per round. Otherwise the backlog grows with every round if the scheduler favours it.
+    constexpr int quota = 1'000;
+    std::atomic<int> allowed = quota;
     std::atomic<int> written = 0;
-    std::thread busy([&] {
+    std::jthread busy([&](const std::stop_token& stop) {
         Program program(old, seed());
-        for (; !stop; ++written) program.write();
+        while (!stop.stop_requested()) {
+            for (; written < allowed; ++written) program.write();
+            std::this_thread::yield();
+        }
     });
-    while (written < 1'000) std::this_thread::yield();
+    while (written < quota) std::this_thread::yield();
     LiveCopy move(old, moved, {.memory_bytes_max = 10'000});
-    for (int n = 0; n < 5; ++n) move.catch_up().value();
-    stop = true;
+    for (int n = 0; n < 5; ++n) {
+        const int before = written;
+        allowed = before + quota;
+        while (written == before) std::this_thread::yield();
+        move.catch_up().value();
+    }
+    busy.request_stop();
     busy.join();
     CHECK(move.finish().value().changes > 0);
     CHECK(move.catch_up().error() == Errc::exists); // it would overwrite what the program writes from now on
