@@ -86,25 +86,20 @@ TEST_CASE_TEMPLATE("a reader never sees a partial commit of another process", S,
     const std::uint64_t refreshes = from_environment("KVILT_REFRESHES", 40);
     std::optional<CommittingProcess<S>> writer;
     int seen = 0;
-    int retries = 0;
     for (std::uint64_t round = 0; round < refreshes; ++round) {
         if (round % 25 == 0) writer.emplace(directory, progress); // kills the previous writer
         while (progress.acknowledged <= seen + 20 && writer->is_running()) std::this_thread::sleep_for(200us);
         REQUIRE(writer->is_running());
         const int acknowledged = progress.acknowledged;
         const auto before = reader.snapshot();
-        Result<bool> refreshed = reader.refresh();
-        // On a loaded machine, this writer's tiny files can change faster than the reader copies them.
-        for (int again = 0; again < 20 && !refreshed && refreshed.error() == Errc::unavailable; ++again, ++retries)
-            refreshed = reader.refresh();
-        REQUIRE(refreshed.value());
+        REQUIRE(reader.refresh().value());
         REQUIRE(numbered_commits::check_prefix(before) == seen); // its files may be gone by now
         seen = numbered_commits::check_prefix(reader);
         REQUIRE(seen >= acknowledged);
     }
     writer.reset();
     MESSAGE(refreshes, " refreshes during ", seen, " commits, ", progress.flushes.load(), " flushes and ",
-            progress.compactions.load(), " compactions or cleaned segments; ", retries, " retries");
+            progress.compactions.load(), " compactions or cleaned segments");
     ::munmap(shared, 4096);
 }
 
