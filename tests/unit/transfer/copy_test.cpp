@@ -167,6 +167,21 @@ TEST_CASE("a live copy converges despite concurrent writes and a failure of eith
     }
 }
 
+TEST_CASE("catch_up() returns even if a new commit arrives for every commit that it copies") {
+    MemoryWorld world;
+    auto old = open<Old>(world, "old");
+    auto moved = open<New>(world, "new");
+    old.put("key", "0").value();
+    constexpr int writes_max = 1'000;
+    int writes = 0;
+    const auto write_more = [&](const CopyProgress&) {
+        if (writes < writes_max) old.put("key", std::to_string(++writes)).value();
+    };
+    LiveCopy move(old, moved, {.memory_bytes_max = 1, .on_progress = write_more});
+    CHECK(move.catch_up().value().changes > 0);
+    CHECK(writes < writes_max);
+}
+
 TEST_CASE("a live copy keeps up with a busy thread") {
     MemoryWorld world;
     auto old = open<Old>(world, "old");
