@@ -185,6 +185,9 @@ if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
     if(KVILT_BUILD_TESTS) # the demo must still build with a newer compiler that has more warnings
         target_compile_options(kvilt_warnings INTERFACE -Werror)
     endif()
+    if(KVILT_BUILD_TESTS) # Release builds are for benchmarks
+        target_compile_definitions(kvilt_warnings INTERFACE $<$<NOT:$<CONFIG:Release>>:KVILT_ENABLE_ASSERTS>)
+    endif()
     # By default, g++ runs its garbage collector once the heap reaches 128 MiB, which frees little and takes an eighth
     # of the compile time. The second parameter keeps the peak memory of the largest units close to their live data.
     cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)

@@ -356,7 +356,7 @@ endforeach()
 # Inspect the symbols of one composition to check that it contains no code for features that it does not use.
 add_library(object_hash_cache OBJECT objects/hash_cache.cpp)
 target_link_libraries(object_hash_cache PRIVATE kvilt::kvilt kvilt_warnings)
-target_compile_options(object_hash_cache PRIVATE -O1)
+target_compile_options(object_hash_cache PRIVATE -O1 -UKVILT_ENABLE_ASSERTS)
 add_test(NAME object_hash_cache COMMAND ${CMAKE_COMMAND} -D NM=${CMAKE_NM}
     -D OBJECT=$<TARGET_OBJECTS:object_hash_cache> -P ${CMAKE_CURRENT_SOURCE_DIR}/objects/check.cmake)
 set_tests_properties(object_hash_cache PROPERTIES LABELS house)
@@ -366,7 +366,7 @@ set_tests_properties(object_hash_cache PROPERTIES LABELS house)
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64" AND CMAKE_OBJDUMP)
     add_library(object_prefetches OBJECT objects/prefetches.cpp)
     target_link_libraries(object_prefetches PRIVATE kvilt::kvilt kvilt_warnings)
-    target_compile_options(object_prefetches PRIVATE -O2)
+    target_compile_options(object_prefetches PRIVATE -O2 -UKVILT_ENABLE_ASSERTS)
     add_test(NAME object_prefetches COMMAND ${CMAKE_COMMAND} -D OBJDUMP=${CMAKE_OBJDUMP} -D COUNT=7
         -D OBJECT=$<TARGET_OBJECTS:object_prefetches> -P ${CMAKE_CURRENT_SOURCE_DIR}/objects/prefetches.cmake)
     set_tests_properties(object_prefetches PROPERTIES LABELS house)
@@ -387,7 +387,7 @@ elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCH
     target_include_directories(instructions SYSTEM PRIVATE ${KVILT_VALGRIND_INCLUDE_DIR})
     set_target_properties(instructions PROPERTIES UNITY_BUILD ON) # shared code is optimized only once
     # g++ inlines less in large files. Lift that limit, so that one store's counts do not depend on the other stores.
-    target_compile_options(instructions PRIVATE -O2 -g0 -DNDEBUG --param=inline-unit-growth=1000)
+    target_compile_options(instructions PRIVATE -O2 -g0 -DNDEBUG -UKVILT_ENABLE_ASSERTS --param=inline-unit-growth=1000)
     add_test(NAME instructions COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/instructions/compare.py
         $<TARGET_FILE:instructions> ${CMAKE_CURRENT_SOURCE_DIR}/instructions/expected.txt)
     set_tests_properties(instructions PROPERTIES LABELS house TIMEOUT 300)

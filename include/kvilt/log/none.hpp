@@ -2,12 +2,12 @@
 // See docs/policies/log.md.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/pages.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/log/segment_table.hpp>
 
-#include <cassert>
 #include <mutex>
 
 namespace kvilt::log {
@@ -80,7 +80,7 @@ public:
 
     /// Returns the address at which to write the next `body_bytes` bytes, which must fit in room().
     char* begin([[maybe_unused]] std::size_t body_bytes) noexcept {
-        assert(body_bytes <= room());
+        KVILT_ASSERT(body_bytes <= room());
         return active_->pages.data() + active_->end.load(std::memory_order_relaxed);
     }
 

@@ -2,9 +2,9 @@
 // See docs/policies/memtable.md.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/memtable/options.hpp>
 
-#include <cassert>
 #include <iterator>
 #include <map>
 #include <string>
@@ -63,14 +63,14 @@ struct Reference {
         /// Replaces `head`, the newest record of its key, with `with`.
         void replace(LogRecord* head, LogRecord* with) {
             const auto at = heads_.find(head->key());
-            assert(at != heads_.end() && at->second == head);
+            KVILT_ASSERT(at != heads_.end() && at->second == head);
             at->second = with;
         }
 
         /// Removes the key whose newest record is `head`.
         void erase(LogRecord* head) noexcept {
             const auto at = heads_.find(head->key());
-            assert(at != heads_.end() && at->second == head);
+            KVILT_ASSERT(at != heads_.end() && at->second == head);
             key_bytes_ -= at->first.size();
             heads_.erase(at);
         }

@@ -3,12 +3,12 @@
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/node_pool.hpp>
 #include <kvilt/memtable/options.hpp>
 
 #include <atomic>
 #include <bit>
-#include <cassert>
 
 namespace kvilt::memtable {
 
@@ -114,7 +114,7 @@ public:
     /// Replaces `head`, the newest record of its key, with `with`. Writer only.
     void replace(LogRecord* head, LogRecord* with) {
         Node* const at = lower_bound(head->key(), nullptr);
-        assert(at != nullptr && at->record() == head);
+        KVILT_ASSERT(at != nullptr && at->record() == head);
         at->head.store(with, std::memory_order_release);
     }
 
@@ -122,7 +122,7 @@ public:
     void erase(LogRecord* head) noexcept {
         Predecessors before;
         Node* const node = lower_bound(head->key(), &before);
-        assert(node != nullptr && node->record() == head);
+        KVILT_ASSERT(node != nullptr && node->record() == head);
         for (std::size_t level = node->height; level-- > 0;)
             before[level]->link(level).store(node->next(level), std::memory_order_release);
         count_.store(count() - 1, std::memory_order_relaxed);

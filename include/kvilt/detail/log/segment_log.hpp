@@ -2,12 +2,12 @@
 // docs/policies/log.md
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/log/prefault.hpp>
 #include <kvilt/detail/log/segment_file_pool.hpp>
 #include <kvilt/detail/log/verify_frames.hpp>
 
-#include <cassert>
 #include <utility>
 
 namespace kvilt::log::detail {
@@ -89,7 +89,7 @@ public:
     }
 
     [[gnu::always_inline]] char* begin([[maybe_unused]] std::size_t body_bytes) noexcept {
-        assert(body_bytes <= room());
+        KVILT_ASSERT(body_bytes <= room());
         Segment& segment = *active_;
         const std::size_t at = segment.end.load(std::memory_order_relaxed) + Frame::header_bytes;
         return segment.memory.data() + at;

@@ -2,13 +2,12 @@
 // Viktor Leis, Alfons Kemper, Thomas Neumann: The Adaptive Radix Tree. ICDE 2013.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/node_pool.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/memtable/art_cursor.hpp>
-
-#include <cassert>
 
 namespace kvilt::memtable::detail {
 
@@ -127,13 +126,13 @@ public:
 
     void replace(LogRecord* head, LogRecord* with) {
         const SlotPath path = path_to(head);
-        assert(path.slot->load(std::memory_order_relaxed) == Ref(head));
+        KVILT_ASSERT(path.slot->load(std::memory_order_relaxed) == Ref(head));
         path.slot->store(Ref(with), std::memory_order_release);
     }
 
     void erase(LogRecord* head) noexcept {
         const SlotPath path = path_to(head);
-        assert(path.slot->load(std::memory_order_relaxed) == Ref(head));
+        KVILT_ASSERT(path.slot->load(std::memory_order_relaxed) == Ref(head));
         path.slot->store(Ref{}, std::memory_order_release);
         count_.store(count() - 1, std::memory_order_relaxed);
         if (path.owner == nullptr) return;

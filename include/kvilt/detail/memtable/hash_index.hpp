@@ -2,6 +2,7 @@
 // rehashing the whole table during a put.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/node_pool.hpp>
 #include <kvilt/detail/core/platform.hpp>
@@ -11,7 +12,6 @@
 #include <kvilt/memtable/concept.hpp>
 
 #include <array>
-#include <cassert>
 #include <limits>
 #include <span>
 
@@ -83,7 +83,7 @@ public:
     // Loads everything that put() will need for up to 32 keys, with overlapping cache misses. Writer only.
     void prefetch_puts(std::span<const Bytes> keys) const noexcept {
         std::array<std::uint64_t, 32> hashes;
-        assert(keys.size() <= hashes.size());
+        KVILT_ASSERT(keys.size() <= hashes.size());
         for (std::size_t n = 0; n < keys.size(); ++n) hashes[n] = prepare_put(keys[n]);
         for (std::size_t n = 0; n < keys.size(); ++n) {
             const BucketRef bucket = bucket_of(hashes[n]);
@@ -189,7 +189,7 @@ protected:
     template <class OnHash>
     std::uint32_t heads_among(std::span<LogRecord* const> records, OnHash on_hash) const noexcept {
         std::array<std::uint64_t, 32> hashes;
-        assert(records.size() <= hashes.size());
+        KVILT_ASSERT(records.size() <= hashes.size());
         for (std::size_t n = 0; n < records.size(); ++n) {
             hashes[n] = hash_of(records[n]->key());
             bucket_of(hashes[n]).prefetch(hashes[n]);

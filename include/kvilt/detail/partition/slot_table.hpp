@@ -4,7 +4,6 @@
 
 #include <kvilt/detail/partition/slot_assignment.hpp>
 
-#include <cassert>
 #include <vector>
 
 namespace kvilt::partition {

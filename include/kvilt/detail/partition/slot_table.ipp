@@ -1,6 +1,7 @@
 // Definitions for slot_table.hpp.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/partition/slot_table.hpp>
 
 namespace kvilt::partition {
@@ -29,7 +30,7 @@ KVILT_DECL std::vector<std::size_t> SlotTable::current_shares() const {
     std::vector<double> present;
     for (const double capacity : capacities_)
         if (capacity > 0) present.push_back(capacity);
-    assert(!present.empty());
+    KVILT_ASSERT(!present.empty());
     const std::vector<std::size_t> dealt = detail::apportion(present, owners_.size());
     std::vector<std::size_t> shares;
     std::size_t at = 0;
@@ -42,7 +43,7 @@ KVILT_DECL void SlotTable::take_slots(NodeId node, const std::vector<std::size_t
     if (count == 0) return;
     std::vector<std::size_t> left;
     for (std::size_t donor = 0; donor < shares_.size(); ++donor) {
-        assert(next[donor] <= shares_[donor]);
+        KVILT_ASSERT(next[donor] <= shares_[donor]);
         left.push_back(shares_[donor] - next[donor]);
     }
     const std::vector<std::size_t> all = left;
@@ -60,7 +61,7 @@ KVILT_DECL std::size_t SlotTable::find(NodeId node, std::size_t centre, std::siz
         for (std::size_t reach = std::max<std::size_t>(1, step / 2);; reach *= 2) {
             const std::size_t found = best_within(node, centre, reach, apart, left, all);
             if (found < slots()) return found;
-            assert(apart > 0 || reach < slots() / 2);
+            KVILT_ASSERT(apart > 0 || reach < slots() / 2);
             if (reach >= slots() / 2) break;
         }
 }

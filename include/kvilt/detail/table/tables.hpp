@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/range.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/table/compaction_job.hpp>
 #include <kvilt/detail/table/directory.hpp>
 #include <kvilt/detail/table/flush_job.hpp>
@@ -11,7 +12,6 @@
 #include <kvilt/table/options.hpp>
 
 #include <algorithm>
-#include <cassert>
 #include <memory>
 #include <string>
 #include <utility>
@@ -149,7 +149,7 @@ public:
         next_unchecked_block_ = 0;
         garbage_bytes_max_ += prepared.flushed_bytes;
         unsampled_bytes_ += prepared.flushed_bytes;
-        assert(check_runs());
+        KVILT_ASSERT(check_runs());
         return current_;
     }
     const Version* apply(const TableEdit& edit) { return install(prepare(edit)); }

@@ -4,11 +4,11 @@
 
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/testing/sim/random.hpp>
 
 #include <algorithm>
 #include <array>
-#include <cassert>
 #include <cstddef>
 #include <vector>
 
@@ -125,7 +125,7 @@ private:
     };
 
     Link& link_between(NodeId from, NodeId to) {
-        assert(from.number < options_.nodes && to.number < options_.nodes);
+        KVILT_ASSERT(from.number < options_.nodes && to.number < options_.nodes);
         return links_[from.number * options_.nodes + to.number];
     }
 

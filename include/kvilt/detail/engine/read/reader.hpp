@@ -2,11 +2,11 @@
 // first match.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
 #include <array>
-#include <cassert>
 #include <optional>
 #include <span>
 
@@ -57,7 +57,7 @@ public:
     // record) in order for each keys[n] that has a record.
     template <class Use>
     Result<void> find_newest_of(const Pin& pin, std::span<const Bytes> keys, Use&& use) const KVILT_UNCHECKED {
-        assert(keys.size() <= interleaved_lookups_max);
+        KVILT_ASSERT(keys.size() <= interleaved_lookups_max);
         Heads heads{};
         if constexpr (!P::tables) {
             const RangeTombstonesPtr* const erased = range_tombstones();

@@ -2,10 +2,10 @@
 // docs/decisions/0048-each-site-accepts-writes.md
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/ring/protocol/coordinator.hpp>
 
 #include <algorithm>
-#include <cassert>
 #include <string>
 #include <utility>
 #include <vector>
@@ -68,7 +68,7 @@ private:
                             std::find(replicas.begin() + first, replicas.end(), node) == replicas.end() &&
                             (best == no_node || in_rack(node) < in_rack(best)))
                             best = node;
-                    assert(best != no_node); // MultiLeader::check_sites
+                    KVILT_ASSERT(best != no_node); // MultiLeader::check_sites
                     replicas.push_back(best);
                 }
             }
