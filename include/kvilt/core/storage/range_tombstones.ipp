@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/storage/range_tombstones.hpp>
+#include <kvilt/detail/core/assert.hpp>
 
 namespace kvilt {
 
@@ -11,6 +12,7 @@ KVILT_DECL RangeTombstones::RangeTombstones(std::vector<RangeTombstone> elements
 
 KVILT_DECL RangeTombstones::RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader)
     : pieces_(older.pieces_) {
+    KVILT_ASSERT(older.elements_.empty() || older.elements_.back().sequence < newest.sequence);
     elements_.reserve(older.elements_.size() + 1);
     elements_ = older.elements_;
     elements_.push_back(std::move(newest));

@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
+#include <kvilt/detail/core/assert.hpp>
 
 #include <algorithm>
 #include <set>
@@ -112,7 +113,11 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
     : catalogue_(std::move(catalogue)), program_(std::move(program)), rows_(rows_of(stored.entry)),
       tagged_(is_tagged(program_->type.text)), use_(std::move(use)) {
     if (program_->migration == 0) plain_tag_ = tag_of(program_->type.text);
-    for (const CatalogueIndex& index : program_->indexes) indexes_.push_back(*stored.entry.find_index(index));
+    for (const CatalogueIndex& index : program_->indexes) {
+        const CatalogueIndex* const found = stored.entry.find_index(index);
+        KVILT_ASSERT(found != nullptr && found->state == IndexState::readable); // or queries would miss rows
+        indexes_.push_back(*found);
+    }
     for (const CatalogueIndex& index : indexes_) index_prefixes_.push_back(row_prefix(index.number, table_marker));
     unrecorded_ = declare(stored.entry, *program_) != stored.entry;
     opened_generation_ = stored.entry.generation;

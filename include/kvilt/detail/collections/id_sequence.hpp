@@ -5,6 +5,7 @@
 #include <kvilt/detail/codec/key_parts.hpp>
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
+#include <kvilt/detail/core/assert.hpp>
 
 #include <limits>
 #include <optional>
@@ -47,6 +48,7 @@ public:
         for (;;) {
             KVILT_TRY_ASSIGN(largest, read_largest());
             if (largest == mark_) return {};
+            KVILT_ASSERT(largest > mark_); // invariant 1
             KVILT_TRY_ASSIGN(swapped, swap_value(backend_, current_, key_, mark_, largest, WriteOptions()));
             if (swapped) return {};
         }

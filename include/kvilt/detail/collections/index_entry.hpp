@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/collection.hpp>
+#include <kvilt/detail/core/assert.hpp>
 
 #include <optional>
 #include <string>
@@ -22,6 +23,7 @@ struct IndexEntry {
     // entries distinct. A unique index does too if a field is an empty optional, so that any number of rows can be
     // null.
     void finish(Bytes row_key, std::size_t placed, bool unique, bool has_empty_field) {
+        KVILT_ASSERT(placed <= key.size() && value.empty());
         const Bytes members = row_key.substr(0, row_key.size() - 2);
         if (unique) {
             value = row_key;

@@ -10,6 +10,7 @@
 #include <kvilt/detail/collections/row_commit.hpp>
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
 #include <kvilt/detail/collections/visit_keys.hpp>
+#include <kvilt/detail/core/assert.hpp>
 
 #include <algorithm>
 #include <array>
@@ -50,7 +51,9 @@ public:
     using Entries = std::array<std::conditional_t<multi_valued, std::vector<IndexEntry>, IndexEntry>, count>;
 
     // `table` must declare exactly `Indexes`, in the same order.
-    explicit IndexSet(const Collection& table) noexcept : table_(&table) {}
+    explicit IndexSet(const Collection& table) noexcept : table_(&table) {
+        KVILT_ASSERT(table.indexes().size() == count);
+    }
 
     // The key prefixes of the rows and of each index.
     const std::string& rows() const noexcept { return table_->rows(); }
@@ -68,6 +71,7 @@ public:
     template <bool needs_new_id = false, class Backend, class Options, class Change>
     Result<bool> change_row(Backend& backend, const Definition& current, const std::string& key, const Options& options,
                             bool keeps_deadline, Change& change) const {
+        KVILT_ASSERT(key.starts_with(rows()));
         for (;;) {
             RowCommit<Backend> commit(backend, key, current.fence);
             KVILT_TRY_ASSIGN(present, commit.read());

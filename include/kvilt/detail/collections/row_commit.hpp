@@ -8,6 +8,7 @@
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/detail/collections/unique_violation.hpp>
+#include <kvilt/detail/core/assert.hpp>
 
 #include <optional>
 #include <string>
@@ -64,6 +65,7 @@ public:
     // Replaces the row's entry in one index. Fails with Errc::exists if another row holds the unique key `after`.
     Result<void> change_entry(const CatalogueEntry& table, const CatalogueIndex& index, const IndexEntry& before,
                               const IndexEntry& after) {
+        KVILT_ASSERT(index.state != IndexState::disabled);
         if (before == after && !moves_deadline()) return {};
         if (before != after && !before.key.empty()) KVILT_TRY(erase_entry(index, before));
         if (after.key.empty()) return {};
@@ -81,6 +83,7 @@ public:
 
     // Returns false, and writes nothing, if the row or any other expected value has changed.
     Result<bool> commit(const WriteOptions& options) {
+        KVILT_ASSERT(present_.has_value()); // an unreadable row must not be taken for an absent one
         expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_.value) : std::nullopt});
         return backend_.commit(batch_, AllEqual{expected_, stored_.deadline}, options);
     }

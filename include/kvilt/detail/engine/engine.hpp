@@ -8,6 +8,7 @@
 
 #include <kvilt/core/stats.hpp>
 #include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
@@ -534,7 +535,9 @@ public:
         [[maybe_unused]] const Stall<P> stall(*state_, StallCause::sync);
         if (!state_->syncer.lock_unless(done)) return {};
         const std::lock_guard lock(state_->syncer, std::adopt_lock);
-        return state_->sync_log();
+        auto synced = state_->sync_log();
+        KVILT_ASSERT(!synced || done()); // invariant 2 of GroupCommitLock
+        return synced;
     }
 
     // Applies back-pressure after a commit that ends at `end`, and syncs the log if necessary.

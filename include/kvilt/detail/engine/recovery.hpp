@@ -1,6 +1,7 @@
 // Crash recovery, which runs every time an engine is opened from a directory.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
 #include <kvilt/detail/engine/state.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
@@ -217,6 +218,7 @@ private:
     }
 
     Result<void> finish_recovery() {
+        KVILT_ASSERT(!state_->options.read_only); // invariant 3
         ManifestState next = disk().manifest->state();
         next.formats = state_->options.formats;
         // A log with history starts a new timeline on every open, so there is always something to write.

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/storage/range_tombstones.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
@@ -281,6 +282,8 @@ struct State {
 
     // Installs `next` and retires the previous SuperVersion.
     void publish_view(std::unique_ptr<SuperVersion<P>> next) KVILT_REQUIRES(writer_lock) {
+        KVILT_ASSERT(next->active == active);
+        KVILT_ASSERT((next->frozen == 0) == (next->oldest == next->active));
         next->birth_epoch = epochs.now();
         SuperVersion<P>* old = view.exchange(next.release(), std::memory_order_seq_cst);
         if (old != nullptr) epochs.retire_delete(old->birth_epoch, old);
@@ -323,6 +326,7 @@ struct State {
             birth_epoch, this, reinterpret_cast<void*>(std::uintptr_t{number}), [](void* context, void* which) {
                 auto& owner = *static_cast<State*>(context);
                 const detail::MutexLock lock(owner.freeing);
+                KVILT_ASSERT(owner.retired_segments > 0);
                 --owner.retired_segments;
                 owner.ready_segments.push_back(static_cast<SegmentNumber>(reinterpret_cast<std::uintptr_t>(which)));
             });
@@ -377,6 +381,7 @@ struct State {
         void add(int by) noexcept {
             const detail::MutexLock lock(state_.freeing);
             state_.segment_readers += by;
+            KVILT_ASSERT(state_.segment_readers >= 0);
         }
         State& state_;
     };

@@ -2,6 +2,7 @@
 // docs/decisions/0002-batches-over-shards.md
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
@@ -74,13 +75,16 @@ private:
     // Acquires the writer locks of these shards in ascending order, as Router::take_snapshot() does.
     Locks lock(const std::vector<Part>& parts, const std::vector<std::size_t>& read) const
         KVILT_RETURNS_HOLDING(engine::writer_lock) {
+        KVILT_ASSERT(std::is_sorted(read.begin(), read.end()));
         Locks locks;
         auto next = read.begin();
         const auto lock_read = [&](std::size_t end) {
             for (; next != read.end() && *next < end; ++next) locks.emplace_back(shards_[*next]->state().writer);
         };
         for (const Part& part : parts) {
+            KVILT_ASSERT(&part == parts.data() || (&part - 1)->shard < part.shard); // invariant 1
             lock_read(part.shard);
+            KVILT_ASSERT(next == read.end() || *next != part.shard); // the shard would be locked twice
             locks.emplace_back(shards_[part.shard]->state().writer);
         }
         lock_read(shards_.size());

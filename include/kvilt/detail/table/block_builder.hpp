@@ -1,6 +1,7 @@
 // Builds the body of a block from records.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/table/block.hpp>
 
@@ -47,6 +48,7 @@ public:
         const Record& record = sized.record;
         const std::size_t size = sized.bytes;
         if (group_entries_ != 0 && try_append_to_group(record, size)) return restarts_.back().at;
+        KVILT_ASSERT(entries_.size() % entry_unit == 0 && entries_.size() / entry_unit <= 0xffff); // see finish()
         const std::size_t at = entries_.size();
         std::size_t key_at = 0;
         entries_.resize_and_overwrite(at + size, [&](char* entries, std::size_t) noexcept {
@@ -128,6 +130,7 @@ private:
     const std::size_t benefit = group_entries_ == 1 ? shared : 2 * shared;
     const std::size_t benefit_min = shared_bytes_min + (is_row_key(record.key) ? row_prefix_bytes : 0);
     if (benefit < benefit_min || benefit * shared_fraction_min < whole_bytes) return false;
+    KVILT_ASSERT(group_entries_ < group_entries_max && group_end_ <= entries_.size());
     Restart& restart = restarts_.back();
     if (group_entries_ == 1) {                                            // turn the previous entry into a group
         constexpr std::uint32_t inserted = GroupReader::header_bytes + 1; // and its shared length of 0
@@ -151,6 +154,7 @@ private:
 }
 
 inline std::string& BlockBuilder::finish(BlockTrailer& trailer) {
+    KVILT_ASSERT(!empty());
     const std::size_t end = entries_.size();
     trailer.count = count();
     trailer.skip = std::min(skip_max, common_prefix(key_of(restarts_.front()), key_last()));

@@ -1,6 +1,7 @@
 // A compaction that runs in bounded steps.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/detail/table/erased_files.hpp>
 #include <kvilt/detail/table/run_cursor.hpp>
@@ -45,6 +46,7 @@ public:
         : directory_(&directory), level_(plan.level), run_(plan.run ? *plan.run : directory.allocate_number()),
           file_bytes_max_(file_bytes_max),
           writer_(directory, level_, run_, file_bytes_max, snapshots, {version, level_, plan.inputs}, erased) {
+        KVILT_ASSERT(std::is_sorted(plan.inputs.begin(), plan.inputs.end())); // OlderRuns relies on this
         writer_.use_direct_io(writeback_);
         group_inputs(version, plan, snapshots, erased.get());
     }
@@ -67,6 +69,10 @@ public:
     [[gnu::noinline]] Result<TableEdit> take_finished() {
         TableEdit finished;
         if (!std::exchange(at_boundary_, false) || !has_room_to_finish()) return finished;
+        KVILT_ASSERT(taken_count_ < finished_count_ && finished_count_ < subcompactions_.size());
+        KVILT_ASSERT(writer_.files().empty() ||
+                     writer_.files().back().last <=
+                         Bytes(subcompactions_[finished_count_ - 1].key_last)); // invariant 1
         KVILT_TRY(directory_->sync());
         for (; taken_count_ < finished_count_; ++taken_count_)
             for (const std::uint64_t number : subcompactions_[taken_count_].files) {
@@ -79,7 +85,10 @@ public:
     }
 
     // The results of the finished job. The edit omits everything that take_finished() has already returned.
-    TableEdit edit() const { return edit_; }
+    TableEdit edit() const {
+        KVILT_ASSERT(done_); // an earlier edit would remove inputs without adding their outputs
+        return edit_;
+    }
     std::uint64_t bytes_written() const noexcept { return bytes_taken_ + edit_.bytes_written(); }
     std::uint64_t run() const noexcept { return run_; } // the output run
     // The number of a file that only the final edit deletes, or 0 if the job rewrites nothing. Call it before step().

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/storage/record.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
 #include <algorithm>
@@ -20,7 +21,9 @@ public:
     static constexpr bool expires = false;   // whether records can have a TTL
     using Snapshots = std::vector<Sequence>; // ascending
 
-    explicit Retention(Snapshots snapshots) : snapshots_(std::move(snapshots)) {}
+    explicit Retention(Snapshots snapshots) : snapshots_(std::move(snapshots)) {
+        KVILT_ASSERT(std::is_sorted(snapshots_.begin(), snapshots_.end()));
+    }
 
     // Consumes records in merge order and emits the survivors in that order.
     //   oldest(key) -> bool            true if no older run may contain the key; called only for tombstones

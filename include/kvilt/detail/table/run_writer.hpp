@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/storage/range_tombstones.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/table/direct_writer.hpp>
 #include <kvilt/detail/table/retention.hpp>
 #include <kvilt/detail/table/version.hpp>
@@ -139,7 +140,10 @@ public:
         return {};
     }
     // Closes the files without syncing them. Only for a SyncFiles::perhaps_never run that will not be released.
-    void forget_syncs() noexcept { unsynced_.clear(); }
+    void forget_syncs() noexcept {
+        KVILT_ASSERT(sync_files_ == SyncFiles::perhaps_never);
+        unsynced_.clear();
+    }
 
     // The finished files, in key order.
     std::span<const OpenFile<Reader>> files() const noexcept { return finished_; }
@@ -149,6 +153,7 @@ public:
 
     // Like release_to(edit), but assigns the files to the given level and run.
     void release_to(TableEdit& edit, std::uint32_t level, std::uint64_t run) {
+        KVILT_ASSERT(!builder_ && unsynced_.empty()); // the manifest may list only complete, durable files
         for (OpenFile<Reader>& file : finished_) {
             file.level = level;
             file.run = run;

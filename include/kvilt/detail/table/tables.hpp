@@ -121,6 +121,7 @@ public:
         Prepared prepared{.version = nullptr, .removed_files = {}, .unchecked = unchecked_, .newly_listed = {}};
         Files files = current_->open_files();
         for (const std::uint64_t number : edit.removed) move_file(number, files, prepared.removed_files);
+        KVILT_ASSERT(prepared.removed_files.size() == edit.removed.size()); // no other edit has taken a job's inputs
         for (const TableFile& file : edit.added) {
             if (move_file(file.number, directory_.pending, files)) {
                 prepared.newly_listed.push_back(file.number);
@@ -128,6 +129,7 @@ public:
                 if (checks_ahead) prepared.unchecked.push_back(files.back());
             } else { // the file only moves to another level or run
                 move_file(file.number, prepared.removed_files, files);
+                KVILT_ASSERT(!files.empty() && files.back().reader->file().number == file.number);
                 files.back().level = file.level;
                 files.back().run = file.run;
             }

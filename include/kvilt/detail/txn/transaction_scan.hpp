@@ -3,6 +3,7 @@
 
 #include <kvilt/backend/backend.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/txn/write_set.hpp>
 
 #include <optional>
@@ -80,6 +81,7 @@ private:
     }
 
     bool advance(Direction) {
+        KVILT_ASSERT(shown_ != nullptr || stored_valid_);
         shown_ != nullptr ? step_own() : step_stored();
         return record_read(find_entry(false));
     }
@@ -120,6 +122,7 @@ private:
             read.to = key();
             read.to->push_back('\0');
         }
+        KVILT_ASSERT(!found || !pass_.contains(key()) || read.contains(key())); // the commit validates what was seen
         return found;
     }
 

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
@@ -137,6 +138,7 @@ public:
 private:
     void prune(Versions& versions) const {
         for (auto newer = versions.begin(); std::next(newer) != versions.end();) {
+            KVILT_ASSERT(std::next(newer)->sequence < newer->sequence);
             if (readers_->needed(std::next(newer)->sequence, newer->sequence))
                 ++newer;
             else

@@ -135,6 +135,7 @@ private:
         const Action action = harness.workload().next();
         if (action.kind == Action::Kind::reopen) return reopen(harness, clear_fault);
         const auto done = harness.attempt(action);
+        if (std::string violation = harness.check_invariants(); !violation.empty()) return violation;
         const bool writable = harness.store().stats().writable;
         if (done && writable) return {};
         if (fault.kind == CallKind::read) clear_fault(); // the checks below need to read the store

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/engine/invariants.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/testing/sim/workload.hpp>
@@ -66,7 +67,12 @@ public:
         auto opened = reopen(*world_);
         if (!opened) return says("open fails", opened.error());
         store_.emplace(std::move(*opened));
+        if (std::string violation = check_invariants(); !violation.empty()) return violation;
         return check_content();
+    }
+
+    std::string check_invariants() {
+        return std::string(engine::check_invariants(kvilt::detail::BackendAccess::backend(*store_)));
     }
 
     std::string close() {
@@ -128,6 +134,7 @@ public:
         if (has_tables && action.kind == Action::Kind::background)
             if (std::string violation = read_repeatedly(); !violation.empty()) return violation;
         if (auto done = attempt(action); !done) return says(std::string(name_of(action.kind)) + " fails", done.error());
+        if (std::string violation = check_invariants(); !violation.empty()) return violation;
         if (action.kind == Action::Kind::compact) return check_content();
         if (action.kind == Action::Kind::checkpoint) return check_checkpoint(*world_->kill());
         if (action.kind == Action::Kind::snapshot) return toggle_snapshot();

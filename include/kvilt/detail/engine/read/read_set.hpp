@@ -3,6 +3,7 @@
 
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/range_tombstones.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
@@ -49,6 +50,7 @@ public:
     KVILT_DECL void sort();
 
     bool contains(Bytes key) const {
+        KVILT_ASSERT(sorted_ == keys_.size()); // a search of unsorted keys would miss conflicts
         if (std::binary_search(keys_.begin(), keys_.end(), key)) return true;
         for (const auto& [place, ranges] : ranges_)
             if ((place.rows == KeySpace::all || !is_row_key(key)) && lies_in(ranges, key)) return true;

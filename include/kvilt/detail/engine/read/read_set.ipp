@@ -1,6 +1,7 @@
 // Sorts a read set and tests it against range tombstones.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>
 
 namespace kvilt::engine {
@@ -19,6 +20,7 @@ void ReadSet::sort_keys() {
 }
 
 bool ReadSet::overlaps(const LogRecord& range_tombstone) const {
+    KVILT_ASSERT(sorted_ == keys_.size());
     const RangeTombstone erased(range_tombstone);
     const auto key = std::lower_bound(keys_.begin(), keys_.end(), erased.from);
     if (key != keys_.end() && erased.ends_above(*key)) return true;

@@ -4,6 +4,7 @@
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 
@@ -58,6 +59,7 @@ public:
         const detail::MutexLock lock(mutex_);
         newest_.store(taking, std::memory_order_seq_cst);
         const Sequence at = published.load(std::memory_order_seq_cst);
+        KVILT_ASSERT(live_.empty() || live_.back() <= at);
         live_.push_back(at); // `published` never decreases, so live_ stays sorted
         newest_.store(at, std::memory_order_seq_cst);
         return at;
@@ -66,11 +68,13 @@ public:
     // Adds another reference to a sequence that is already registered.
     void add(Sequence at) {
         const detail::MutexLock lock(mutex_);
+        KVILT_ASSERT(std::binary_search(live_.begin(), live_.end(), at)); // invariant 1
         live_.insert(std::lower_bound(live_.begin(), live_.end(), at), at);
     }
 
     void release(Sequence at) noexcept {
         const detail::MutexLock lock(mutex_);
+        KVILT_ASSERT(std::binary_search(live_.begin(), live_.end(), at)); // or another snapshot would lose its data
         live_.erase(std::lower_bound(live_.begin(), live_.end(), at));
         newest_.store(live_.empty() ? 0 : live_.back(), std::memory_order_seq_cst);
     }

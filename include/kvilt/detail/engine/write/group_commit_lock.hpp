@@ -15,6 +15,7 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 
 #include <condition_variable>
@@ -44,6 +45,7 @@ public:
     void unlock() {
         {
             const detail::MutexLock lock(mutex_);
+            KVILT_ASSERT(taken_);
             taken_ = false;
         }
         changed_.notify_all();

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/commits_since.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>
@@ -87,6 +88,7 @@ public:
     Result<bool> commit(const Batch& batch, ReadSet& reads, const WriteOptions& options,
                         Deadline read_until = no_deadline) {
         if (!start_) {
+            KVILT_ASSERT(reads.keys().empty()); // every read takes the snapshot
             KVILT_TRY(backend_.commit(batch, Always(), options));
             return true;
         }
@@ -208,6 +210,7 @@ private:
     // Calls check(state, cursor, at) for the engine, or for each of `shards` until one of them reports changes.
     template <class Check>
     Changes check_shards(const std::vector<std::size_t>& shards, Check check) {
+        KVILT_ASSERT(start_.has_value()); // a commit never restarts after its validation has passed
         if constexpr (!sharded) {
             return check(state_of(0), start_->cursor, start_->at);
         } else {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
@@ -91,6 +92,7 @@ public:
 private:
     // Replaces the version after `newer` with a heap copy if a snapshot needs it, and unlinks it otherwise.
     void take_out_of_log(LogRecord& newer) KVILT_REQUIRES(writer_lock) {
+        KVILT_ASSERT(newer.older() != nullptr);
         const LogRecord& version = *newer.older();
         LogRecord* next = version.older();
         if (state_.snapshots.needed(version.sequence(), newer.sequence())) {
