@@ -291,6 +291,26 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary reports real damage and keeps
     CHECK(reader.get("key").value() == "flushed");
 }
 
+TEST_CASE("a secondary does not take a long stretch of damage for the end of the WAL") {
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    test_stores::Tree::Options options;
+    options.log.segment_bytes_min = 4_MiB;
+    auto writer = test_stores::Tree::open("store", options, environment).value();
+    for (int n = 0; n < 30; ++n) writer.put("key", std::string(100_KiB, 'x'), {.sync = true}).value();
+    const auto names = world.files().list("store").value();
+    for (const std::string& name : names)
+        if (world.contents("store/" + name).value().contains("xxxxxxxx"))
+            world.files()
+                .open("store/" + name, OpenMode::write)
+                .value()
+                ->write_at(4_KiB, std::string(2_MiB, 0))
+                .value();
+    const auto reader = open_secondary("store", {.environment = &environment});
+    REQUIRE_FALSE(reader.has_value());
+    CHECK(reader.error() == Errc::corruption);
+}
+
 TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary survives every failed read and refuses a different store") {
     for (std::uint64_t call = 1;; ++call) {
         writer.put("key", call).value();

@@ -200,24 +200,24 @@ KVILT_DECL Result<NewFrames> DirectoryCopy::probe_log() const {
     return read_log(scratch);
 }
 
-// The search is bounded, because the rest of a recycled file is full of stale data.
+// Damage can have any length, so the search covers the rest of the file. Only a recycled file has much data there.
 KVILT_DECL Result<bool> DirectoryCopy::has_gap(const File& file, const Segment& segment) const {
-    constexpr std::size_t search_bytes = 1_MiB;
-    const kvilt::detail::ZeroedPages memory(segment.capacity);
-    const auto read = [&](std::size_t bytes) -> Result<Bytes> {
-        const std::size_t wanted = std::min(bytes, segment.capacity - segment.end);
-        KVILT_TRY_ASSIGN(count, file.read_at(segment.end, memory.data() + segment.end, wanted));
-        return Bytes(memory.data(), segment.end + count);
+    const auto ends_here = [&]() -> Result<bool> {
+        Segment now = segment;
+        now.copy = nullptr;
+        NewFrames found;
+        KVILT_TRY(read_frames(file, now, now.capacity, found));
+        return !found.any && now.end == segment.end;
     };
-    KVILT_TRY_ASSIGN(first, read(Frame::header_bytes));
-    KVILT_TRY_ASSIGN(rest, read(declared_frame_bytes(first, segment.end, segment.capacity) + search_bytes));
-    if (log::detail::frames_anywhere(rest, file, state_.identity, segment.header->number, segment.end).bytes == 0)
+    KVILT_TRY_ASSIGN(is_idle, ends_here());
+    if (!is_idle) return false; // a long search would only let a busy writer get further ahead
+    const kvilt::detail::ZeroedPages memory(segment.capacity);
+    for (std::size_t at = segment.end; at < segment.capacity; at = file.seek_data(at + 1_MiB))
+        KVILT_TRY(file.read_at(at, memory.data() + at, std::min<std::size_t>(1_MiB, segment.capacity - at)));
+    const Bytes whole(memory.data(), segment.capacity);
+    if (log::detail::frames_anywhere(whole, file, state_.identity, segment.header->number, segment.end).bytes == 0)
         return false;
-    Segment now = segment;
-    now.copy = nullptr;
-    NewFrames found;
-    KVILT_TRY(read_frames(file, now, now.capacity, found));
-    return !found.any && now.end == segment.end;
+    return ends_here();
 }
 
 KVILT_DECL Result<void> DirectoryCopy::copy_if_damaged(Segment& segment) const {
