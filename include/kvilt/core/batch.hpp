@@ -87,7 +87,8 @@ public:
     std::size_t count() const noexcept { return count_; }
     /// Returns true if the batch has no writes.
     bool empty() const noexcept { return count_ == 0; }
-    /// Returns true if the batch contains a put, and so can increase the size of the store.
+    /// Returns true if the batch contains a put, and so can increase the size of the store. kvilt's own updates of
+    /// the catalogue do not count.
     bool grows() const noexcept { return grows_; }
     /// Returns true if the batch contains a range tombstone.
     bool erases_ranges() const noexcept { return erases_ranges_; }
@@ -167,7 +168,7 @@ private:
             return end; // not the lambda's size argument, which libstdc++ 12 sets to the capacity
         });
         ++count_;
-        grows_ |= record.cell.kind == Kind::put;
+        if (!grows_ && record.cell.kind == Kind::put) grows_ = !is_catalogue_update(record.key, record.cell.value);
         erases_ranges_ |= record.cell.kind == Kind::range_tombstone;
     }
 

@@ -32,6 +32,12 @@ inline bool is_in_catalogue(Bytes key) noexcept {
     return key == map_catalogue_key || key.starts_with(Bytes("\xffkvilt:m\0\xf8\0", 11));
 }
 
+// Whether a put is a small change to the catalogue. A full store accepts it like an erase, because dropping a
+// collection starts with one.
+inline bool is_catalogue_update(Bytes key, Bytes value) noexcept {
+    return is_row_key(key) && is_in_catalogue(key) && value.size() <= 64_KiB;
+}
+
 // Appends two bytes to a table row's key. They hold the length of the key's leading part, up to the end of the
 // partition key. Only that part selects the shard, so rows with the same partition key stay together. The suffix does
 // not affect the order of rows, because two row keys always differ before it.

@@ -139,7 +139,8 @@ public:
         };
         const std::size_t bytes =
             LogRecord::bytes_for(expires ? DeadlineStamp::bytes_max : 0, key.size(), value.size());
-        KVILT_TRY(commit_frame(bytes, desired.has_value(), compare, append_desired, {.sync = options.sync}));
+        const bool grows = desired.has_value() && !is_catalogue_update(key, value);
+        KVILT_TRY(commit_frame(bytes, grows, compare, append_desired, {.sync = options.sync}));
         return equal;
     }
 
