@@ -29,7 +29,8 @@ kvilt::Result<void> copy(const std::string& from, const std::string& to);
 // Reclaims the space used by erased and overwritten data.
 kvilt::Result<void> compact(const std::string& store);
 struct SalvageChoices {
-    std::string older_copy{};    // see kvilt::SalvageOptions
+    std::string older_copy{}; // see kvilt::SalvageOptions
+    bool abandon_lost_collections = false;
     bool without_tables = false; // these two flags describe the store if all of its manifests are lost
     bool without_log = false;
 };

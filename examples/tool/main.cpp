@@ -110,6 +110,8 @@ private:
         salvage->add_option("TO", to_, "A new directory for the salvaged store")->required()->check(not_empty);
         salvage->add_option("--older-copy", salvage_.older_copy,
                             "A restored backup to use if the catalogue of maps and tables is lost");
+        salvage->add_flag("--abandon-lost-collections", salvage_.abandon_lost_collections,
+                          "Let maps and tables whose catalogue entries are lost open as empty ones");
         salvage->add_flag("--no-tables", salvage_.without_tables, "If the manifest is lost, assume table::None")
             ->excludes(
                 salvage->add_flag("--no-log", salvage_.without_log, "If the manifest is lost, assume log::None"));

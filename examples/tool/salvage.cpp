@@ -30,7 +30,8 @@ Formats assumed_formats(const SalvageChoices& choices) {
 
 kvilt::Result<void> salvage(const std::string& store, const std::string& to, const SalvageChoices& choices) {
     using namespace kvilt::salvaging;
-    const kvilt::SalvageOptions options{.older_copy = choices.older_copy};
+    const kvilt::SalvageOptions options{.older_copy = choices.older_copy,
+                                        .abandon_lost_collections = choices.abandon_lost_collections};
     kvilt::FileSystem& files = *options.environment.files;
     const std::string from = std::filesystem::weakly_canonical(files.absolute(store)).string();
     KVILT_TRY_ASSIGN(there, files.exists(from));

@@ -13,7 +13,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
-#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/feed/change_feed.hpp>
@@ -196,6 +196,7 @@ template <class S, class Key>
     const Result<void> applied = copy.apply(records);
     if (changes_catalogue && detail::BackendAccess::check(copy))
         collections::CollectionsInUse::of(detail::BackendAccess::backend(copy))->invalidate();
+    if (applied && detail::BackendAccess::check(copy)) collections::protect_copied(copy, records);
     return applied;
 }
 

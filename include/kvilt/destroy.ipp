@@ -17,7 +17,7 @@ inline bool has_records(Bytes name) noexcept { return is_numbered(name, "log-", 
 inline bool is_data(Bytes name) noexcept {
     if (name == "CURRENT.new" || name == "OWNER.new") return true;
     if (name.ends_with(".new")) name.remove_suffix(4);
-    for (const Bytes fixed : {"HISTORY", "CLOCK", "LINEAGE", "ballast", "latency-probe"})
+    for (const Bytes fixed : {"HISTORY", "CLOCK", "LINEAGE", "KVILT-CATALOGUE", "ballast", "latency-probe"})
         if (name == fixed) return true;
     const std::size_t dash = name.rfind('-');
     return has_records(name) || is_numbered(name, "manifest-", 6) || is_numbered(name, "MEMBERS-", 1) ||

@@ -387,6 +387,21 @@ class Shard:
         return {key: value for key, (own, kind, value) in newest.items() if kind == PUT and not hidden(key, own)}
 
 
+def check_catalogue_copy(path, pairs):
+    """Checks that a KVILT-CATALOGUE file is intact and has the same catalogue entries as the store."""
+    data, at, copied = path.read_bytes(), 12, {}
+    need(data[:at] == b"kviltcat\1\0\0\0", f"{path} has an unknown header")
+    while at < len(data):
+        value_bytes, key_bytes = divmod(u64(data, at), 1 << 32)
+        key_end = at + 8 + key_bytes
+        end = key_end + value_bytes
+        need(u64(data, end) == xxh3(data[at:end], 0), f"{path} is corrupt")
+        copied[data[at + 8 : key_end]] = data[key_end:end]
+        at = end + 8
+    for key, value in pairs.items():
+        need(not key.startswith(b"\xffkvilt:m\0\xf8\0e") or copied.get(key) == value, f"{path} is out of date")
+
+
 def read_store(directory):
     if Manifest(directory).formats["partition"] == "single":
         shards = [Shard(directory)]
@@ -408,6 +423,8 @@ def main():
     if len(sys.argv) == 2:
         print("\n".join(lines))
         return
+    for path in Path(sys.argv[1]).rglob("KVILT-CATALOGUE"):
+        check_catalogue_copy(path, pairs)
     expected = Path(sys.argv[2]).read_text().splitlines()
     for read, wanted in zip(lines, expected):
         need(read == wanted, f"read      {read}\nexpected  {wanted}")

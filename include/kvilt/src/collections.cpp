@@ -8,6 +8,7 @@
 #include <kvilt/detail/collections/page_token.ipp>
 #include <kvilt/detail/collections/row_changes.ipp>
 #include <kvilt/detail/collections/schema/catalogue.ipp>
+#include <kvilt/detail/collections/schema/catalogue_copy.ipp>
 #include <kvilt/detail/collections/schema/catalogue_entry.ipp>
 #include <kvilt/detail/collections/schema/collections_in_use.ipp>
 #include <kvilt/detail/collections/schema/declaration.ipp>

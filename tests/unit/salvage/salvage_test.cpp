@@ -519,14 +519,25 @@ TEST_CASE("salvage leaves indexes consistent and no new collection adopts old ro
         CHECK(report.reindexed_tables == std::vector<std::string>{"accounts"});
         CHECK(report.losses.front().collections == report.reindexed_tables);
     }
-    SUBCASE("the catalogue is lost") {
+    SUBCASE("the catalogue is lost with its copy") {
         damage(world, "table-", "accounts");
-        const auto [rows, report] = rows_after({});
-        CHECK(rows == 0);
-        CHECK(report.losses.back().kind == SalvageLoss::Kind::catalogue);
+        remove_files(world, "KVILT-CATALOGUE");
+        CHECK(salvage_store<Tree>(world).value().losses.back().kind == SalvageLoss::Kind::catalogue);
+        Tree saved = open<Tree>(world, "saved").value();
+        check_error(Accounts::open(saved, "accounts"), Errc::corruption, "abandon_lost_collections");
+        saved.close().value();
+        const auto rows_with = [&](const std::string& to, SalvageOptions options) {
+            options.environment = world.environment();
+            salvage<Tree>("saved", to, {}, options).value();
+            Tree again = open<Tree>(world, to).value();
+            return Accounts::open(again, "accounts").value().verify().value();
+        };
+        CHECK(rows_with("abandoned", {.abandon_lost_collections = true}) == 0);
+        CHECK(rows_with("recovered", {.older_copy = "older"}) > keys / 2);
     }
     SUBCASE("and an older copy has it") {
         damage(world, "table-", "accounts");
+        remove_files(world, "KVILT-CATALOGUE");
         CHECK(rows_after("older").first > keys / 2);
     }
 }
@@ -655,6 +666,7 @@ TEST_CASE("salvage rejects an older copy that has no catalogue") {
     store.compact().value();
     store.close().value();
     damage(world, "table-", "accounts");
+    remove_files(world, "KVILT-CATALOGUE");
     check_error(salvage_store<Tree>(world, "older"), Errc::not_found, "older has no maps or tables");
 }
 

@@ -90,6 +90,7 @@ struct Definition {
     // Keeps the collection registered as in use. A batch shares ownership of this Definition through the fence, so the
     // registration lasts for as long as the batch exists.
     CollectionUse use{};
+    mutable std::atomic<std::uint64_t> reserved_id{0}; // caches the result of CatalogueCopy::reserve()
 
     KVILT_DECL static std::shared_ptr<Definition> of(const Catalogue& catalogue, const StoredEntry& stored,
                                                      std::shared_ptr<const SchemaHistory> schemas, CollectionUse user);
@@ -97,6 +98,10 @@ struct Definition {
     KVILT_DECL void set_history(std::shared_ptr<const SchemaHistory> schemas);
 
     KVILT_DECL StoredEntry stored() const;
+
+    // Must be called before the id sequence under `key` is raised to `id`, so that the id is not reused after a
+    // salvage.
+    KVILT_DECL void reserve_id(Bytes key, Bytes id) const;
 
     // Encodes a value as a row of the program's schema.
     template <class Value>

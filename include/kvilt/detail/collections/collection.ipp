@@ -103,6 +103,13 @@ KVILT_DECL void Definition::set_history(std::shared_ptr<const SchemaHistory> sch
 
 KVILT_DECL StoredEntry Definition::stored() const { return {entry, fence.key, fence.value, fence.generation}; }
 
+KVILT_DECL void Definition::reserve_id(Bytes key, Bytes id) const {
+    if (CatalogueCopy::id_number(id) <= reserved_id.load(std::memory_order_acquire)) return;
+    const std::uint64_t bound = in_use->copy().reserve(key, id);
+    in_use->copy().save();
+    reserved_id.store(bound, std::memory_order_release);
+}
+
 KVILT_DECL Result<std::string> Definition::merge(Bytes replaced, std::string row) const {
     return history->merge(replaced, std::move(row));
 }

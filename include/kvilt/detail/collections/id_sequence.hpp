@@ -38,6 +38,7 @@ public:
         KVILT_TRY(read_mark());
         const Bytes id = id_in(row_key);
         if (mark_ && id <= *mark_) return false;
+        current_.reserve_id(key_, id);
         commit.expect(key_, mark_);
         commit.put_without_deadline(key_, id);
         return true;
@@ -49,6 +50,7 @@ public:
             KVILT_TRY_ASSIGN(largest, read_largest());
             if (largest == mark_) return {};
             KVILT_ASSERT(largest > mark_); // invariant 1
+            current_.reserve_id(key_, *largest);
             KVILT_TRY_ASSIGN(swapped, swap_value(backend_, current_, key_, mark_, largest, WriteOptions()));
             if (swapped) return {};
         }

@@ -4,6 +4,7 @@
 
 #include <kvilt/backend/backend.hpp>
 #include <kvilt/core/ttl_options.hpp>
+#include <kvilt/detail/backend/catalogue_place.hpp>
 
 #include <memory>
 #include <optional>
@@ -107,6 +108,7 @@ public:
 
     virtual AnyTransaction* begin_transaction() = 0;
     virtual std::shared_ptr<void>& collections_in_use() = 0;
+    virtual CataloguePlace catalogue_place() { return {}; }
 
     virtual Result<void> sync() = 0;
     virtual Result<void> flush() = 0;

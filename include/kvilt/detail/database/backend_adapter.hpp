@@ -225,6 +225,7 @@ public:
         std::abort();
     }
     std::shared_ptr<void>& collections_in_use() override { return backend_.collections_in_use(); }
+    CataloguePlace catalogue_place() override { return detail::catalogue_place(backend_); }
 
     // A sharded store's catalogue needs these two functions, regardless of the handle's capabilities.
     Result<void> sync() override {

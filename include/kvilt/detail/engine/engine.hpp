@@ -378,6 +378,7 @@ public:
     {
         const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(checkpoint_data(directory));
+        KVILT_TRY(state_->disk.copy_catalogue_to(directory));
         if constexpr (expires)
             if (!is_shard()) return expiry_.copy_clock(directory);
         return {};

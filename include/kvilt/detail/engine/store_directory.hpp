@@ -31,6 +31,9 @@ struct StoreDirectory {
     // vanish on close.
     KVILT_DECL Result<void> check_present() const;
 
+    // Gives a checkpoint the redundant copy of the catalogue, if there is one.
+    KVILT_DECL Result<void> copy_catalogue_to(const std::string& checkpoint) const;
+
     // Returns true if `directory` no longer leads to the directory that `files` holds open. `live` must not be `files`.
     KVILT_DECL bool was_replaced(const FileSystem& live) const;
 };

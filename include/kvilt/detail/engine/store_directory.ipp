@@ -1,6 +1,7 @@
 // Definitions for store_directory.hpp.
 #pragma once
 
+#include <kvilt/detail/backend/catalogue_place.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
 
 namespace kvilt::engine {
@@ -15,6 +16,17 @@ KVILT_DECL Result<void> StoreDirectory::check_present() const {
     const auto there = Manifest::exists(*environment.files, directory);
     if (there && !*there) return detail::removed_while_open("sync", Manifest::current_path(directory));
     return {}; // a failure of exists() is not evidence of deletion
+}
+
+KVILT_DECL Result<void> StoreDirectory::copy_catalogue_to(const std::string& checkpoint) const {
+    constexpr const char* name = detail::CataloguePlace::file_name;
+    const auto from = environment.files->open(directory + name, OpenMode::read);
+    if (!from) return from.error() == Errc::not_found ? Result<void>() : std::unexpected(from.error());
+    KVILT_TRY_ASSIGN(size, (*from)->size());
+    std::string bytes(size, '\0');
+    KVILT_TRY((*from)->read_at(0, bytes.data(), bytes.size()));
+    KVILT_TRY_ASSIGN(to, environment.files->open(resolve_user_path(checkpoint) + name, OpenMode::create));
+    return to->write_at(0, bytes);
 }
 
 KVILT_DECL bool StoreDirectory::was_replaced(const FileSystem& live) const {

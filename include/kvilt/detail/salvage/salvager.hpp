@@ -80,7 +80,7 @@ private:
     // depend on them, so dropping them would not restore a consistent state.
     KVILT_DECL void report_partial_commits();
 
-    KVILT_DECL Result<void> write_catalogue(const std::string& from);
+    KVILT_DECL Result<void> write_catalogue(const std::string& from, const std::vector<Inventory>& originals);
 
     KVILT_DECL static bool is_catalogue_record(const Record& record) noexcept;
 

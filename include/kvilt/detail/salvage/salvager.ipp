@@ -40,7 +40,7 @@ KVILT_DECL Result<SalvageReport> Salvager::run(const std::string& given_from, co
     for (const Inventory& original : originals)
         KVILT_TRY(copy_shard(original, sharded() ? cluster::shard_directory(to, writers_.size()) : to));
     report_partial_commits();
-    KVILT_TRY(write_catalogue(from));
+    KVILT_TRY(write_catalogue(from, originals));
     for (std::size_t shard = 0; shard < writers_.size(); ++shard) {
         engine::Formats formats = layout_.formats;
         if (expires_ && shard == 0) {
@@ -112,6 +112,7 @@ KVILT_DECL Result<void> Salvager::copy_shard(const Inventory& original, const st
     ShardReader reader(*files_, original, layout_.decompressor, !tables_);
     KVILT_TRY(reader.run([&](const Record& record) {
         if (auto observed = catalogue_.observe(record); !observed) return observed;
+        if (record.key.starts_with(collections::lost_key_prefix)) return Result<void>(); // see write_catalogue()
         if (is_catalogue_record(record)) {
             layout_.catalogue_shard = shard;
             found_catalogue_shard_ = true;
@@ -142,16 +143,23 @@ KVILT_DECL void Salvager::report_partial_commits() {
         if (!part.all.all_of(readable)) report_.losses.push_back(std::move(part.if_incomplete));
 }
 
-KVILT_DECL Result<void> Salvager::write_catalogue(const std::string& from) {
-    if (report_.losses.empty()) return {};
+KVILT_DECL Result<void> Salvager::write_catalogue(const std::string& from, const std::vector<Inventory>& originals) {
+    if (report_.losses.empty() && !catalogue_.was_lost()) return {};
     if (!found_catalogue_shard_) locate_lost_catalogue();
+    for (std::size_t shard = 0; shard < originals.size(); ++shard) {
+        KVILT_TRY_ASSIGN(copy, read_file(*files_, originals[shard].directory + detail::CataloguePlace::file_name));
+        if (copy.empty()) continue;
+        layout_.catalogue_shard = shard;
+        KVILT_TRY(catalogue_.restore(copy, shard, sharded(), report_));
+    }
     if (catalogue_.lost(report_) && !options_.older_copy.empty()) KVILT_TRY(read_older_catalogue());
-    if (catalogue_.lost(report_))
+    const bool lost = catalogue_.lost(report_);
+    if (lost)
         report_.losses.push_back({.kind = SalvageLoss::Kind::catalogue,
                                   .shard = layout_.catalogue_shard,
                                   .file = from,
                                   .keys = {std::string(row_marker), std::string(rows_end)}});
-    for (const auto& [key, value] : catalogue_.repair(report_))
+    for (const auto& [key, value] : catalogue_.repair(report_, lost && !options_.abandon_lost_collections))
         KVILT_TRY(writers_[layout_.catalogue_shard].add_newest(key, value));
     return {};
 }

@@ -7,7 +7,7 @@
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
-#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/front/snapshot.hpp>
@@ -262,11 +262,14 @@ public:
     Result<void> write(Batch& records) {
         KVILT_TRY(prepare(records));
         if constexpr (!commits)
-            return write_in_parts(records);
+            KVILT_TRY(write_in_parts(records));
         else if constexpr (type_erased)
-            return commits_any_size() ? backend_.commit(records, Always(), WriteOptions()) : write_in_parts(records);
+            KVILT_TRY(commits_any_size() ? backend_.commit(records, Always(), WriteOptions())
+                                         : write_in_parts(records));
         else
-            return backend_.commit(records, Always(), WriteOptions());
+            KVILT_TRY(backend_.commit(records, Always(), WriteOptions()));
+        protect_copied(store_, records);
+        return {};
     }
 
     Result<void> write_state(const CopyState& state) {

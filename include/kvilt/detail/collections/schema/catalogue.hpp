@@ -41,7 +41,10 @@ public:
     // Returns the catalogue of a store of type S. `backend` must outlive every call.
     template <class S>
     static Catalogue of(BackendOf<S>& backend) {
-        return {&backend, {read_from<S>, swap_in<S>, sync_shards<S>, settle_shards<S>}, backend.collections_in_use()};
+        return {&backend,
+                {read_from<S>, swap_in<S>, sync_shards<S>, settle_shards<S>},
+                backend.collections_in_use(),
+                detail::catalogue_place(backend)};
     }
 
     const std::shared_ptr<CollectionsInUse>& in_use() const noexcept { return in_use_; }
@@ -86,6 +89,12 @@ public:
     // Syncs a sharded store. Otherwise a crash could preserve a row but lose its catalogue entry on another shard.
     KVILT_DECL Result<void> make_durable() const;
 
+    // Brings the CatalogueCopy up to date after `written`, which came from another store, has been committed.
+    KVILT_DECL void protect(const Batch& written) const;
+
+    // Fails with Errc::corruption if `vacant` may be the name of a collection whose entry salvage could not recover.
+    KVILT_DECL Result<void> check_not_lost(const CatalogueEntry& vacant) const;
+
 private:
     struct Calls {
         Result<Value> (*read)(void*, Bytes);
@@ -106,7 +115,14 @@ private:
         CollectionsInUse& in_use_;
     };
 
-    KVILT_DECL Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use);
+    KVILT_DECL Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use,
+                         const detail::CataloguePlace& place);
+
+    // Records an entry, and the id sequence of its table, in the CatalogueCopy.
+    KVILT_DECL void protect(const StoredEntry& stored) const;
+
+    // Records the store's value of `key` in the CatalogueCopy, if it can be read.
+    KVILT_DECL void protect_key(const std::string& key) const;
 
     // On a ring with vector clocks, concurrent writes (during a network partition, say) give a catalogue key siblings.
     // Every reader merges them deterministically and writes the result back, like read repair.
@@ -188,6 +204,16 @@ Result<Catalogue> catalogue_of(S& store) {
     KVILT_TRY(detail::RunningTransaction::check_none(detail::identity_of(backend), "use collections",
                                                      "open, list, rename and drop maps and tables outside transact()"));
     return Catalogue::of<S>(backend);
+}
+
+// Must follow the commit of records that came from another store, because they may include parts of its catalogue.
+template <class S>
+void protect_copied([[maybe_unused]] S& store, [[maybe_unused]] const Batch& written) {
+    if constexpr (Provides<BackendOf<S>, Capability::checkpoints, Capability::conditional_writes>) {
+        bool has_catalogue = false;
+        written.for_each([&](const LogRecord& record) { has_catalogue |= is_in_catalogue(record.key()); });
+        if (has_catalogue) Catalogue::of<S>(detail::BackendAccess::backend(store)).protect(written);
+    }
 }
 
 #ifdef KVILT_SEPARATE_COMPILATION

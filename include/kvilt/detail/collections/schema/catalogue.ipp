@@ -28,8 +28,61 @@ inline bool describes_rows(const CatalogueEntry& before, const CatalogueEntry& a
                std::count_if(after.schemas.begin(), after.schemas.end(), is_retired);
 }
 
-KVILT_DECL Catalogue::Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use)
-    : backend_(backend), calls_(calls), in_use_(CollectionsInUse::at(in_use)) {}
+KVILT_DECL Catalogue::Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use,
+                                const detail::CataloguePlace& place)
+    : backend_(backend), calls_(calls), in_use_(CollectionsInUse::at(in_use)) {
+    auto keys = in_use_->copy().attach(place);
+    if (!keys) return;
+    // The root matters only for what the entries cannot restore: a legacy list, and the generation of new names.
+    if (const auto stored = read_root();
+        stored && (!stored->root.importing.empty() || stored->root.first_generation != 0))
+        keys->emplace_back(map_catalogue_key);
+    for (const Bytes marker : {replica_key_prefix, lost_key_prefix}) keys->push_back(catalogue_key(marker, ""));
+    for (const std::string& key : *keys) protect_key(key);
+    static_cast<void>(names("table")); // finds, and thereby protects, the entries of both kinds
+    in_use_->copy().save();
+}
+
+KVILT_DECL void Catalogue::protect(const StoredEntry& stored) const {
+    CatalogueCopy& copy = in_use_->copy();
+    if (copy.record(stored.key, *stored.bytes, stored.entry.generation) && stored.entry.kind == "table")
+        protect_key(sequence_key(stored.entry.number));
+    copy.save();
+}
+
+KVILT_DECL void Catalogue::protect_key(const std::string& key) const {
+    const Result<Value> value = calls_.read(backend_, key);
+    if (!value) return;
+    if (key.starts_with(sequence_key_prefix)) {
+        if (*value) in_use_->copy().reserve(key, **value);
+    } else if (!*value || !key.starts_with(entry_key_prefix)) { // find() records an entry, with its generation
+        in_use_->copy().record(key, value->value_or(""), 0);
+    }
+}
+
+KVILT_DECL void Catalogue::protect(const Batch& written) const {
+    CatalogueCopy& copy = in_use_->copy();
+    written.for_each([&](const LogRecord& record) {
+        const Bytes key = record.key();
+        if (record.kind() != Kind::put || !is_in_catalogue(key) || key.starts_with(page_key_prefix)) return;
+        if (key.starts_with(sequence_key_prefix))
+            copy.reserve(key, record.value());
+        else if (key != map_catalogue_key || is_legacy_list(record.value()))
+            copy.record(key, record.value());
+    });
+    copy.save();
+}
+
+KVILT_DECL Result<void> Catalogue::check_not_lost(const CatalogueEntry& vacant) const {
+    if (vacant.generation < salvage_leap) return {};
+    KVILT_TRY_ASSIGN(marker, calls_.read(backend_, catalogue_key(lost_key_prefix, "")));
+    if (!marker) return {};
+    return failure(Errc::corruption, "create collection",
+                   vacant.name +
+                       " may be one of the maps or tables whose catalogue entries salvage could not recover: "
+                       "salvage this store again, with .older_copy set to a restored backup to recover them, or with "
+                       ".abandon_lost_collections to do without them");
+}
 
 KVILT_DECL Catalogue::RingLock::RingLock(std::shared_ptr<void>& in_use) : in_use_(*CollectionsInUse::at(in_use)) {
     in_use_.ring_mutex().lock();
@@ -49,7 +102,9 @@ KVILT_DECL Result<StoredEntry> Catalogue::find(std::string_view name) const {
     }
     if (stored.bytes) {
         Result<CatalogueEntry> entry = decode_entry(*stored.bytes);
-        return with_entry(std::move(stored), std::move(entry));
+        Result<StoredEntry> found = with_entry(std::move(stored), std::move(entry));
+        if (found) protect(*found);
+        return found;
     }
     KVILT_TRY_ASSIGN(list, decode_legacy_list(root.root));
     for (const LegacyEntry& legacy : list.entries)
@@ -76,6 +131,7 @@ KVILT_DECL Result<StoredEntry> Catalogue::find_again(const CatalogueEntry& known
 }
 
 KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry next) const {
+    if (stored.entry.kind.empty() && !next.kind.empty()) KVILT_TRY(check_not_lost(stored.entry));
     KVILT_TRY_ASSIGN(ready, prepare(stored));
     if (!ready) return false;
     const std::uint64_t number = next.number;
@@ -88,6 +144,7 @@ KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry n
     if (!stored.bytes && !stored.entry.kind.empty()) KVILT_TRY(retire_ring_entry(next.name));
     stored.entry = std::move(next);
     stored.bytes = std::move(bytes);
+    protect(stored);
     return true;
 }
 

@@ -118,6 +118,9 @@ struct CatalogueRoot {
     std::uint64_t first_generation = 0;
 };
 
+// Salvage adds this to all generations, so that they exceed any that were lost.
+inline constexpr std::uint64_t salvage_leap = std::uint64_t{1} << 32;
+
 // ---- keys
 
 // Returns the key prefix for a collection's rows: the marker, then the number. Numbers up to 247 take one byte. Larger
@@ -132,6 +135,7 @@ KVILT_DECL std::string rows_of(const CatalogueEntry& entry);
 KVILT_DECL std::uint64_t derive_number(const CatalogueEntry& entry, std::string_view purpose);
 
 inline constexpr Bytes entry_key_prefix("\xffkvilt:m\0\xf8\0e", 12);
+inline constexpr Bytes lost_key_prefix("\xffkvilt:m\0\xf8\0l", 12); // marks a store with rows that have no entry
 inline constexpr Bytes page_key_prefix("\xffkvilt:m\0\xf8\0p", 12);
 inline constexpr Bytes replica_key_prefix("\xffkvilt:m\0\xf8\0r", 12);
 inline constexpr Bytes sequence_key_prefix("\xffkvilt:m\0\xf8\0s", 12);

@@ -66,9 +66,7 @@ KVILT_DECL std::string sequence_key(std::uint64_t number) {
 }
 
 KVILT_DECL bool is_catalogue_key(Bytes key) noexcept {
-    return key == map_catalogue_key || key.starts_with(entry_key_prefix) || key.starts_with(page_key_prefix) ||
-           key.starts_with(replica_key_prefix) || key.starts_with(sequence_key_prefix) ||
-           key.starts_with(ring_entry_key_prefix);
+    return is_in_catalogue(key) || key.starts_with(ring_entry_key_prefix);
 }
 
 } // namespace kvilt::collections

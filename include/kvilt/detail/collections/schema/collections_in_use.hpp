@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/collections/schema/catalogue_copy.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 
 #include <atomic>
@@ -46,6 +47,8 @@ public:
     // Stands in for compare-and-set, which a ring lacks. This works because all of a ring's nodes are in one process.
     auto& ring_mutex() noexcept { return ring_mutex_; }
 
+    CatalogueCopy& copy() noexcept { return copy_; }
+
 private:
     struct Use {
         std::string signature;
@@ -60,6 +63,7 @@ private:
     // Elements are never removed, because a slow open() may still be working with an old catalogue entry.
     std::map<std::uint64_t, State> collections_{};
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
+    CatalogueCopy copy_{};
 };
 
 } // namespace kvilt::collections

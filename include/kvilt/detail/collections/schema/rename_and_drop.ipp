@@ -49,6 +49,7 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
         commit.put(target.key, ValueBytes<CatalogueEntry>(moved));
         KVILT_TRY_ASSIGN(done, commit.commit({}));
         KVILT_TRY(catalogue.make_durable());
+        for (const std::string_view name : {to, from}) static_cast<void>(catalogue.find(name)); // for the CatalogueCopy
         return done;
     });
 }
