@@ -178,6 +178,7 @@ public:
         add_one([&] {
             const KeyView bytes(key);
             keep_error(check_no_row_key(bytes));
+            if (options.sync) keep_error(detail::sync_in_batch());
             if (!error_) keep_error(detail::add_put(*backend_, pairs_, bytes, ValueBytes<Value>(value), options));
         });
     }

@@ -31,6 +31,8 @@ struct TransactionOptions {
     /// longer wait. With a limit of 1, the transaction never blocks other writers while its function runs.
     std::size_t attempts_max = 10'000;
     /// If true, the commit is durable against power loss when transact() returns. Costs one write-ahead log sync.
+    /// So is everything that the transaction has read, even if it writes nothing. Passing `sync` to any write inside
+    /// the transaction has the same effect.
     bool sync = false;
 };
 

@@ -4,6 +4,7 @@
 
 #include "collections.hpp"
 #include "keys.hpp"
+#include "options.hpp"
 #include "ranges.hpp"
 
 namespace conformance {
@@ -22,6 +23,7 @@ void test_all(Suite<F> suite) {
     test_maps(suite);
     test_tables(suite);
     test_transactions(suite);
+    test_options(suite);
     CHECK(suite.row().compare_with(backend_page()) == "");
 }
 

@@ -82,6 +82,8 @@ public:
 
     // Lets some time pass on the store's clock.
     std::function<void()> wait = [] { std::this_thread::sleep_for(std::chrono::milliseconds(1)); };
+    // Returns the number of syncs so far. Empty if they cannot be observed.
+    std::function<std::uint64_t()> syncs{};
 
     static constexpr bool has(Capability capability) { return F::provides.has(capability); }
     static constexpr bool has(Needs need) { return need == Needs::threads ? F::thread_safe : F::is_store; }

@@ -272,7 +272,8 @@ public:
                                      const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
-        return this->abort_on_error(collections::QueryEraser<S>(*backend_, *collection_).erase(entries, options));
+        KVILT_TRY(this->abort_on_error(collections::QueryEraser<S>(*backend_, *collection_).erase(entries, options)));
+        return this->honor_sync(options);
     }
 
     /// Atomically removes all entries, like erase() with a query that selects everything. Not available on a ring.
@@ -316,7 +317,9 @@ public:
     ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Answer<std::optional<std::pair<Key, Value>>> pop_first(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        return this->abort_on_error(take_first(options));
+        KVILT_TRY_ASSIGN(first, this->abort_on_error(take_first(options)));
+        if (!first) KVILT_TRY(this->honor_sync(options));
+        return first;
     }
 
     /// Rewrites rows that were stored with an older schema, so that later programs can drop their conversion functions.
@@ -526,7 +529,10 @@ private:
     WriteResult erase_row(const K& key, const EraseOptions& options) {
         KVILT_TRY(this->check_write());
         const std::optional<RowKey> row = row_of(key);
-        if (!row) return {};
+        if (!row) {
+            KVILT_TRY(this->honor_sync(options));
+            return {};
+        }
         return this->write(
             [&](const Definition& current) { return collections::erase_value(*backend_, current, *row, options); });
     }
@@ -536,10 +542,10 @@ private:
     Result<bool> change_row(const std::optional<RowKey>& row, const Options& options,
                             detail::FunctionRef<Result<bool>(std::optional<Value>&)> change) {
         collections::NeedsOneStore<S>();
-        if (!row) return false;
-        return this->write([&](const Definition& current) {
+        const auto attempt = [&](const Definition& current) {
             return collections::change_value<Value>(*backend_, *collection_, current, *row, options, change);
-        });
+        };
+        return this->honor_sync(options, row ? this->write(attempt) : Result<bool>(false));
     }
 
     Result<std::optional<Value>> take_row(const std::optional<RowKey>& row, const EraseOptions& options) {

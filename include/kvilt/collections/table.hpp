@@ -221,12 +221,13 @@ public:
             old = row;
             return true;
         };
-        return this->write_conditionally([&](const Definition& current) {
+        const auto attempt = [&](const Definition& current) {
             if constexpr (collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current))
                     return indexes().change_row(*backend_, current, key, options, false, create);
             return collections::swap_value(*backend_, current, key, std::nullopt, Bytes(current.encode(row)), options);
-        });
+        };
+        return this->honor_sync(options, this->write_conditionally(attempt));
     }
 
     /// Atomically reads, modifies and writes back a row, and updates the indexes. Not available on a ring.
@@ -311,9 +312,10 @@ public:
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
         if constexpr (has_sequence) KVILT_TRY(catch_up_sequence());
-        return this->abort_on_error(
-            collections::QueryEraser<S>(*backend_, *collection_)
-                .erase(rows, options, indexes(), [this](const Row& row) { return key_of(row); }));
+        KVILT_TRY(
+            this->abort_on_error(collections::QueryEraser<S>(*backend_, *collection_)
+                                     .erase(rows, options, indexes(), [this](const Row& row) { return key_of(row); })));
+        return this->honor_sync(options);
     }
 
     /// Atomically removes all rows and index entries. Not available on a ring.
@@ -328,8 +330,9 @@ public:
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
         if constexpr (has_sequence) KVILT_TRY(catch_up_sequence());
-        return this->write(
-            [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, options); });
+        KVILT_TRY(this->write(
+            [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, options); }));
+        return this->honor_sync(options);
     }
 
     /// Atomically removes a row and returns it. Not available on a ring.
@@ -706,14 +709,18 @@ private:
     }
 
     WriteResult erase_row(const std::optional<std::string>& key, const EraseOptions& options) {
-        if (!key) return {};
+        if (!key) {
+            KVILT_TRY(this->honor_sync(options));
+            return {};
+        }
         return this->write([&](const Definition& current) -> WriteResult {
             if constexpr (collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current)) {
                     const auto remove = [](std::optional<Row>& row) {
                         return std::exchange(row, std::nullopt).has_value();
                     };
-                    KVILT_TRY(indexes().change_row(*backend_, current, *key, options, true, remove));
+                    KVILT_TRY(this->honor_sync(options,
+                                               indexes().change_row(*backend_, current, *key, options, true, remove)));
                     return {};
                 }
             return collections::erase_value(*backend_, current, *key, options);
@@ -723,7 +730,7 @@ private:
     template <class Options, class Change>
     Result<bool> update_row(const std::optional<std::string>& key, const Options& options, Change& change) {
         collections::NeedsOneStore<S>();
-        if (!key) return false;
+        if (!key) return this->honor_sync(options, false);
         const auto checked = [&](std::optional<Row>& row) -> Result<bool> {
             const bool present = row.has_value();
             const bool writes = collections::run_change(change, row);
@@ -733,7 +740,7 @@ private:
             return failure(Errc::invalid_argument, "update",
                            "the function changed the row's primary key: erase the row and put a new one instead");
         };
-        return this->write_conditionally([&](const Definition& current) -> Result<bool> {
+        const auto attempt = [&](const Definition& current) -> Result<bool> {
             if constexpr (collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current))
                     return indexes().change_row(*backend_, current, *key, options, true, checked);
@@ -741,7 +748,8 @@ private:
                 std::unreachable();
             else
                 return collections::change_value<Row>(*backend_, *collection_, current, *key, options, checked);
-        });
+        };
+        return this->honor_sync(options, this->write_conditionally(attempt));
     }
 
     // Adds a row and its index entries to `batch`. If the table has indexes, no row with the same key may exist yet.

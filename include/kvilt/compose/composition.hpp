@@ -139,6 +139,14 @@ struct Composition {
         if (R::replication_factor > 1 && options.read_only)
             return failure(Errc::invalid_option, "open",
                            "a store with replicas cannot be opened read_only: open the directory of one node instead");
+        constexpr bool has_environment =
+            has<Capability::durable> || has<Capability::tables> || has<Capability::replicated>;
+        if constexpr (has_environment && requires { options.conflict.clock != nullptr; }) {
+            if (options.conflict.clock != nullptr)
+                return failure(Errc::invalid_option, "open",
+                               "conflict.clock applies only to unreplicated in-memory stores: set the clock of the "
+                               "Environment instead");
+        }
         if constexpr (!Threads::many && requires { options.log.sync == Sync::interval; }) {
             if (options.log.sync == Sync::interval)
                 return failure(Errc::invalid_option, "open",

@@ -19,7 +19,7 @@ namespace conflict {
 /// Options for conflict::Expiring. Set them through the `.conflict` field of the store's options.
 struct ExpiringOptions {
     /// The clock that an in-memory store uses for TTLs, or null for the system clock. It must outlive the store.
-    /// On-disk stores and rings ignore this option and use the clock of their Environment.
+    /// On-disk stores use the clock of their Environment, and fail to open with Errc::invalid_option if this is set.
     const Clock* clock = nullptr;
 };
 

@@ -28,6 +28,8 @@ struct WriteOptions {
     /// A placeholder like `expires_in`; setting it is a compile-time error.
     [[no_unique_address]] detail::NeedsExpiry<1> expires_at{};
     /// If true, the write is durable against power loss when the call returns, regardless of the log's `sync` option.
+    /// So are all earlier writes to a local store, even if this call finds nothing to write. Inside a transaction, the
+    /// option makes the commit durable. A store without a write-ahead log (WAL) returns Errc::invalid_option.
     bool sync = false;
 };
 

@@ -22,8 +22,9 @@ namespace kvilt {
 /// references to their arguments and have the thread safety of `Derived`. Calling an operation that the store's
 /// policies do not support is a compile-time error; docs/design/backend.md lists the requirements of each.
 ///
-/// With `{.sync = true}`, a write is durable against power loss by the time the call returns. Inside a transaction,
-/// writes are buffered, and any write error also fails the commit.
+/// With `{.sync = true}`, a write is durable against power loss by the time the call returns, and a call that
+/// finds nothing to write still syncs (see WriteOptions::sync). Inside a transaction, writes are buffered, `sync`
+/// applies to the commit, and any write error also fails the commit.
 ///
 /// **Common write errors.** Any write can fail with the following codes:
 ///

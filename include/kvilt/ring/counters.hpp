@@ -30,7 +30,7 @@ public:
 
     /// Adds `amount`, which may be negative, to the counter `key`.
     ///
-    /// One replica applies the addition, and the result is then sent to the others. `options.context` is ignored.
+    /// One replica applies the addition, and the result is then sent to the others. `options.context` must be empty.
     ///
     /// @retval Errc::unavailable Too few replicas are reachable. The counter is unchanged.
     /// @retval Errc::unknown Too few replicas confirmed the addition. It may or may not have been applied.

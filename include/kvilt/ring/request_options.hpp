@@ -35,7 +35,7 @@ struct RingWriteOptions {
 
     /// The context returned by an earlier `fetch()` of this key. The write replaces the values that the fetch returned.
     /// Used with conflict::VectorClock and conflict::Version. The write fails with `Errc::invalid_argument` if the
-    /// context came from a different key.
+    /// context came from a different key, or if the conflict policy has no contexts.
     std::string context{};
 
     /// How many replicas must acknowledge the write. Waiting for more replicas makes the write safer, but increases

@@ -31,7 +31,7 @@ public:
     template <class S>
     explicit Sets(const S& store, std::string prefix = {}) : client_(detail::client_of(store), std::move(prefix)) {}
 
-    /// Adds `item` to the set `key`. `options.context` is ignored.
+    /// Adds `item` to the set `key`. `options.context` must be empty.
     ///
     /// @retval Errc::unavailable Too few replicas are reachable. The set is unchanged.
     /// @retval Errc::unknown Too few replicas confirmed the insert. It is safe to retry.
@@ -51,7 +51,7 @@ public:
     /// Removes `item` from the set `key`.
     ///
     /// This reads the set first and removes only the inserts that it observed, so a concurrent insert of the same item
-    /// survives. `options.context` is ignored.
+    /// survives. `options.context` must be empty.
     ///
     /// @return True if the item was in the set.
     /// @retval Errc::unavailable Too few replicas are reachable. The set is unchanged.
@@ -76,7 +76,10 @@ public:
                     operation = Ring::Conflict::remove(bytes, cell, fence_epoch);
                 return Ring::Conflict::check_set(cell);
             }));
-            if (operation.empty()) return false;
+            if (operation.empty()) {
+                KVILT_TRY(client_.write_nothing(key, options));
+                return false;
+            }
             const auto written = client_.write(key, operation, options);
             if (written) return true;
             const bool purged = written.error() == Errc::conflict; // a purge ran between the read and the write

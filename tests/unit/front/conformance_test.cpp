@@ -3,6 +3,7 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/monitoring.hpp>
 #include <kvilt/secondary.hpp>
+#include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
@@ -67,6 +68,25 @@ struct OfSecondary : conformance::Fixture<Engine, SecondaryOf<Engine>> {
         open_secondary<Engine>(detail::BackendAccess::backend(store).disk().directory).value();
 };
 
+// Runs the tests of the options on a simulated disk, whose syncs can be counted.
+template <class F>
+void test_options_on_disk(const char* name) {
+    using S = typename F::Store;
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    int number = 0;
+    Suite<F> suite(name, [&] {
+        if constexpr (std::same_as<S, Database>)
+            return S::open(std::to_string(++number), {.environment = &environment}).value();
+        else if constexpr (std::same_as<S, Shards>)
+            return S::open(std::to_string(++number), {.partition = {.shards = 3}}, environment).value();
+        else
+            return S::open(std::to_string(++number), {}, environment).value();
+    });
+    suite.syncs = [&] { return world.calls(CallKind::sync); };
+    test_options(suite);
+}
+
 } // namespace
 
 TEST_CASE("a single engine passes the conformance suite") {
@@ -126,6 +146,24 @@ TEST_CASE("a dual store passes the conformance suite") {
                                 {{Operation::apply, one_key_at_a_time},
                                  {Operation::erase_range, one_key_at_a_time},
                                  {Operation::transact, one_key_at_a_time}}));
+}
+
+TEST_CASE("the sync option reaches the disk from every front end") {
+    test_options_on_disk<conformance::OfStore<Engine>>("engine");
+    test_options_on_disk<conformance::OfStore<Shards>>("shards");
+    test_options_on_disk<conformance::OfStore<Database>>("database");
+    test_options_on_disk<conformance::OfTransaction<Database>>("transaction");
+    test_options_on_disk<OfDualStore>("dual store");
+}
+
+TEST_CASE("a store refuses the options that it cannot apply") {
+    using InMemory = test_stores::ArtInMemory;
+    Suite<conformance::OfStore<InMemory>> suite("in memory", [] { return InMemory(); });
+    test_options(suite);
+
+    MemoryWorld world;
+    CHECK(Engine::open("store", {.conflict = {.clock = &world.clock()}}, world.environment()).error() ==
+          Errc::invalid_option);
 }
 
 TEST_CASE("the conformance suite catches wrong or missing reasons and an outdated table") {

@@ -171,6 +171,27 @@ Result<void> erase_ranges_in_shard(B& backend, [[maybe_unused]] std::size_t shar
 
 // ---- writing
 
+[[gnu::cold]] inline std::unexpected<Error> no_log_to_sync() {
+    return failure(Errc::invalid_option, "write", "{.sync = true} requires a durable log, such as log::Mapped");
+}
+
+// Completes a call with {.sync = true} that has found nothing to write. The backend makes the earlier writes durable,
+// or refuses the option, exactly as it would for a write. `unused_key` is any valid key, and keeps its value.
+template <class B>
+[[gnu::cold, gnu::noinline]] Result<void> sync_unwritten([[maybe_unused]] B& backend,
+                                                         [[maybe_unused]] Bytes unused_key) {
+    if constexpr (Provides<B, Capability::batches>) {
+        return backend.commit(Batch(), Always(), {.sync = true});
+    } else if constexpr (Provides<B, Capability::syncs>) {
+        return backend.sync();
+    } else if constexpr (Provides<B, Capability::conditional_writes>) { // only a write can tell whether it syncs
+        KVILT_TRY(backend.write(unused_key, Bytes(""), Equals{Bytes("")}, WriteOptions{.sync = true}));
+        return {};
+    } else {
+        return no_log_to_sync();
+    }
+}
+
 // Adds a put to a batch that `backend` will commit. The TTL is measured from this call.
 template <class B>
 Result<void> add_put(B& backend, Batch& batch, Bytes key, Bytes value, const typename B::PutOptions& options) {

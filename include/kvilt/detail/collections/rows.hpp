@@ -165,6 +165,19 @@ protected:
         }
     }
 
+    // Ends every call that may not have passed its options to the backend, because it found nothing to write.
+    template <class Options>
+    Result<void> honor_sync(const Options& options) {
+        if (!options.sync) return {};
+        KVILT_TRY(backend_.check()); // a callback may have closed the store
+        return abort_on_error(detail::sync_unwritten(*backend_, collection_->rows()));
+    }
+    template <class Options>
+    Result<bool> honor_sync(const Options& options, Result<bool> written) {
+        if (options.sync && written && !*written) KVILT_TRY(honor_sync(options));
+        return written;
+    }
+
     // A failed write prevents its transaction from committing, even if the caller ignores the result.
     template <class Written>
     Written abort_on_error(Written written) {

@@ -141,6 +141,7 @@ public:
             LogRecord::bytes_for(expires ? DeadlineStamp::bytes_max : 0, key.size(), value.size());
         const bool grows = desired.has_value() && !is_catalogue_update(key, value);
         KVILT_TRY(commit_frame(bytes, grows, compare, append_desired, {.sync = options.sync}));
+        if (!equal && options.sync) KVILT_TRY(sync_unwritten());
         return equal;
     }
 
@@ -170,7 +171,7 @@ public:
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
         KVILT_TRY(batch.check());
-        if (batch.empty()) return {};
+        if (batch.empty()) return options.sync ? sync_unwritten() : Result<void>();
         KVILT_TRY(begin_range_tombstones_for(batch));
         const auto write = [&]() KVILT_REQUIRES(writer_lock) { return writer_.append(batch); };
         return commit_frame(batch.bytes().size(), batch.grows(), Always(), write, options);
@@ -679,6 +680,16 @@ private:
         IsLive is_live;
         bool live = false;
     };
+
+    // Completes a synced write that has written nothing. Its caller relies on the writes before it being durable.
+    [[gnu::cold, gnu::noinline]] Result<void> sync_unwritten() {
+        if constexpr (P::durable) {
+            KVILT_TRY(state_->health.check_writable());
+            return sync();
+        } else {
+            return cannot_sync();
+        }
+    }
 
     [[gnu::cold, gnu::noinline]] static std::unexpected<Error> cannot_sync() {
         return failure(Errc::invalid_option, "write",

@@ -215,11 +215,11 @@ public:
     // Every write of a client enters here. Errc::invalid_argument: its context was not read from its key.
     template <class See = IgnoredCell> // called with the written cell
     [[gnu::always_inline]] Result<WriteSummary> write(WriteRequest&& request, NodeId via, See see = {}) {
-        if constexpr (has_contexts<C>)
-            if (!request.context.empty()) {
-                KVILT_TRY_ASSIGN(context, unbind_context(request.key, request.context));
-                request.context = context;
-            }
+        if (!request.context.empty()) {
+            if constexpr (!has_contexts<C>) return unchecked_context();
+            KVILT_TRY_ASSIGN(context, unbind_context(request.key, request.context));
+            request.context = context;
+        }
         return replicate(request, via, see);
     }
     // Like write(), but takes the conflict policy's raw context, which is not bound to a key.

@@ -39,6 +39,12 @@ std::string context_of([[maybe_unused]] Bytes key, const Cell& cell) {
         return C::context(cell);
 }
 
+[[gnu::cold]] inline std::unexpected<Error> unchecked_context() {
+    return failure(
+        Errc::invalid_argument, "write",
+        "this ring does not check contexts: omit the context, or use conflict::Version or conflict::VectorClock");
+}
+
 // Returns the policy's part of a client's context, which must not be empty.
 inline Result<Bytes> unbind_context(Bytes key, Bytes bound) {
     if (bound.size() > sizeof(std::uint64_t)) {

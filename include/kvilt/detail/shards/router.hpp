@@ -98,7 +98,12 @@ public:
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
         KVILT_TRY(batch.check());
-        if (batch.empty()) return Engine::check_sync(options);
+        if (batch.empty()) {
+            if (!options.sync) return {};
+            const auto entered = exclusive_use_.enter();
+            return synced(options,
+                          [&](const WriteOptions&) { return shards_.front()->state().health.check_writable(); });
+        }
         KVILT_TRY(commit_if(batch, []() -> Result<bool> { return true; }, options, {}));
         return {};
     }

@@ -25,8 +25,8 @@ struct TransactionMonitor {
 };
 
 // Reads from the transaction's own writes and from a snapshot, which is taken on the first read. All writes are
-// buffered until try_commit(), and their `sync` option is ignored. Not thread-safe, and must be destroyed before
-// `Store`, the store's backend.
+// buffered until try_commit(), which syncs if any of them asked for it. Not thread-safe, and must be destroyed
+// before `Store`, the store's backend.
 //
 // With TTLs, time stands still inside the transaction. A value that it has read or written stays visible until the end,
 // so a row and its index entries never disagree. If a value that it has read expires before the commit, the transaction
@@ -64,7 +64,9 @@ public:
 
     // Commits the buffered writes and returns true, unless the read set has changed or a fence no longer holds. No
     // other call may follow if it returns true or an error.
-    Result<bool> try_commit(const WriteOptions& options) { return monitor_.reported(commit_writes(options)); }
+    Result<bool> try_commit(const WriteOptions& options) {
+        return monitor_.reported(commit_writes({.sync = options.sync || syncs_}));
+    }
 
     // See engine::OptimisticCommit. Must be called before the first read.
     void hold_back_writers(LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
@@ -74,6 +76,7 @@ public:
     template <class Options = PutOptions, std::same_as<Fence>... Fences>
     Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options, const Fences&... fences) {
         KVILT_TRY(require(fences...));
+        if (options.sync) KVILT_TRY(sync_at_commit());
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
         writes_.write(key, value, deadline.value_or(no_deadline));
         return {};
@@ -82,6 +85,7 @@ public:
     Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& condition, const Options& options,
                        const Fences&... fences) {
         KVILT_TRY(require(fences...));
+        if (options.sync) KVILT_TRY(sync_at_commit());
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
         Comparison found{condition.value};
         KVILT_TRY(found.read(*this, key));
@@ -89,7 +93,8 @@ public:
         return found.equal;
     }
 
-    Result<void> commit(const Batch& batch, Always, const WriteOptions&) {
+    Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
+        if (options.sync) KVILT_TRY(sync_at_commit());
         for (const auto& fence : batch.fences()) fences_.require(*fence);
         return writes_.apply(batch);
     }
@@ -107,10 +112,11 @@ public:
             KVILT_TRY(erase_ranges_in_shard(shard, ranges, options));
         return {};
     }
-    Result<void> erase_ranges_in_shard(std::size_t shard, const Batch& ranges, const WriteOptions&)
+    Result<void> erase_ranges_in_shard(std::size_t shard, const Batch& ranges, const WriteOptions& options)
         requires ordered
     {
         KVILT_TRY(ranges.check());
+        if (options.sync) KVILT_TRY(sync_at_commit());
         for (const auto& fence : ranges.fences()) fences_.require(*fence);
         Result<void> erased;
         ranges.for_each([&](const LogRecord& record) {
@@ -184,12 +190,21 @@ public:
 
 private:
     Result<bool> commit_writes(const WriteOptions& options) {
-        if (writes_.empty()) return true; // a read-only transaction is serialized at its snapshot
+        if (writes_.empty()) { // a read-only transaction is serialized at its snapshot
+            if (options.sync) KVILT_TRY(commit_.backend().commit(Batch(), Always(), options));
+            return true;
+        }
         KVILT_TRY_ASSIGN(batch, writes_.batch());
         for (const auto& fence : fences_.fences()) batch.require(*fence);
         Result<bool> committed = commit_.commit(batch, reads_, options, read_until_);
         if (!committed && committed.error() == Errc::conflict && !batch.check_fences()) return false;
         return committed;
+    }
+
+    Result<void> sync_at_commit() {
+        if constexpr (!Provides<Base, Capability::durable>) return no_log_to_sync();
+        syncs_ = true;
+        return {};
     }
 
     // A write's fence must hold both now and at commit time.
@@ -250,6 +265,7 @@ private:
     mutable WriteSet writes_{};
     Batch fences_{};                            // holds only fences, never records
     mutable Deadline read_until_ = no_deadline; // the earliest deadline of any value that was read
+    bool syncs_ = false;                        // a write had the `sync` option
 };
 
 } // namespace kvilt::detail

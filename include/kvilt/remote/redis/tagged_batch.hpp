@@ -3,6 +3,7 @@
 
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/remote/redis/expiry.hpp>
+#include <kvilt/front/batch_writer.hpp>
 
 #include <string>
 #include <utility>
@@ -28,9 +29,11 @@ public:
     explicit TaggedBatch(std::string tag) : tag_(std::move(tag)) {}
 
     /// Adds a put of `value` under the key `{tag}key`. If `options` specifies a deadline that has already passed, the
-    /// key is erased instead.
+    /// key is erased instead. If `options.sync` is set, `apply()` fails with Errc::invalid_argument: pass `sync` to
+    /// `apply()` instead.
     template <class Value>
     void put(KeyView key, const Value& value, const ExpiringWriteOptions& options = {}) {
+        has_synced_put_ = has_synced_put_ || options.sync;
         redis::Expiry expiry(options);
         const bool erases = expiry.passed();
         const ValueBytes<Value> bytes(value);
@@ -41,7 +44,10 @@ public:
     /// Adds an erase of the key `{tag}key`.
     void erase(KeyView key) { writes_.push_back({name_of(key), {}, true, {}}); }
     /// Removes all writes from the batch, but keeps its tag.
-    void clear() noexcept { writes_.clear(); }
+    void clear() noexcept {
+        writes_.clear();
+        has_synced_put_ = false;
+    }
 
     /// Returns the number of writes in the batch.
     std::size_t count() const noexcept { return writes_.size(); }
@@ -58,8 +64,11 @@ public:
     };
     const std::string& tag() const noexcept { return tag_; }
     const std::vector<Write>& writes() const noexcept { return writes_; }
-    // There is nothing to check. Every key in this batch starts with a brace, so none can belong to a map or table.
-    static Result<void> check_rows(const void*) { return {}; }
+    // Every key in this batch starts with a brace, so none can belong to a map or table.
+    Result<void> check_rows(const void*) const {
+        if (has_synced_put_) return kvilt::detail::sync_in_batch();
+        return {};
+    }
     /// @endcond
 
 private:
@@ -67,6 +76,7 @@ private:
 
     std::string tag_;
     std::vector<Write> writes_{};
+    bool has_synced_put_ = false;
 };
 
 } // namespace kvilt::remote

@@ -90,7 +90,7 @@ public:
         if (batch.tag().empty() || batch.tag().find('}') != std::string::npos)
             return failure(Errc::invalid_argument, operation,
                            "the hash tag must be non-empty and without braces, as in TaggedBatch(\"ann\")");
-        if (batch.empty()) return {};
+        if (batch.empty()) return check_write(operation, "{" + batch.tag() + "}", {}, options.sync);
         std::vector<Bytes> keys;
         std::vector<Bytes> arguments;
         for (const TaggedBatch::Write& write : batch.writes()) {

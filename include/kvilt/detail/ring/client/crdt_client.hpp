@@ -30,8 +30,15 @@ public:
 
     Result<WriteSummary> write(KeyView key, Bytes operation, const RingWriteOptions& options) const {
         KVILT_TRY(requests_.cluster.check());
+        KVILT_TRY(check_no_context(options));
         KVILT_TRY_ASSIGN(bytes, key_of(key));
         return requests_.cluster->write({bytes, Kind::put, operation, {}, options.level, options.sync}, requests_.via);
+    }
+
+    // Takes the place of write() if the operation would change nothing.
+    Result<void> write_nothing(KeyView key, const RingWriteOptions& options) const {
+        KVILT_TRY(check_no_context(options));
+        return options.sync ? detail::sync_unwritten(*requests_.cluster, key) : Result<void>();
     }
 
     Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options) const {
@@ -64,6 +71,11 @@ public:
     }
 
 private:
+    static Result<void> check_no_context(const RingWriteOptions& options) {
+        if (options.context.empty()) return {};
+        return failure(Errc::invalid_argument, "write", "counters and sets merge all changes, so omit the context");
+    }
+
     Result<std::string> key_of(KeyView key) const {
         std::string bytes = prefix_;
         bytes.append(Bytes(key));
