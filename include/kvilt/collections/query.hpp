@@ -77,6 +77,16 @@ struct KeyLayout<Key, true> {
     static Range keys_with(const std::string& key) { return {key, key + '\0'}; }
 };
 
+// The sources of index queries that must not have a condition, and that must have one. See IndexChoice.
+template <class Source>
+struct WithoutConditions : Source {
+    using RefusesConditions = void;
+};
+template <class Source>
+struct WithCondition : Source {
+    using NeedsCondition = void;
+};
+
 // The field that a query's conditions apply to.
 template <class Members, std::size_t named>
 struct NextMember {
@@ -425,6 +435,12 @@ private:
     }
 
     Query& narrow(Range to) {
+        static_assert(
+            !requires { typename Source::RefusesConditions; },
+            "kvilt: several indexes start with these fields, so this condition is ambiguous. Name its field "
+            "too, as in by<&Order::status, &Order::day>(status), or pass the index, as in "
+            "by(kvilt::Index<&Order::status>(), status).");
+        has_condition_ = true;
         rows_.from = std::max(rows_.from, std::move(to.from));
         if (to.to) rows_.to = std::min(*rows_.to, std::move(*to.to));
         return *this;
@@ -470,6 +486,11 @@ private:
     // The key range that the query selects, ignoring its limit.
     Result<Range> selected() const {
         KVILT_TRY(source_.check());
+        if constexpr (requires { typename Source::NeedsCondition; })
+            if (!has_condition_)
+                return failure(Errc::invalid_argument, "query",
+                               "the index lacks the rows whose vector or set is empty: add a condition on that field, "
+                               "or query an index without it");
         Range rows = rows_;
         if (!token_.empty()) {
             const auto last = collections::read_page_token(token_, identity());
@@ -511,6 +532,7 @@ private:
     Range rows_; // always has an upper bound
     std::size_t rows_max_ = no_limit;
     bool reverse_ = false;
+    bool has_condition_ = false;
     std::string token_{};
 };
 

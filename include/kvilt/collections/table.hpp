@@ -496,37 +496,30 @@ public:
     /// as in query(). Conditions added to the query apply to the next field of the index or, after the last one, to the
     /// primary key. With no values, `by<&Order::status>()` returns all rows sorted by status.
     ///
-    /// For a multi-valued field (see Index), values and conditions apply to its elements. Rows in which that field is
-    /// empty are never returned.
+    /// If several indexes start with these fields, an index on exactly these fields is preferred, and otherwise the
+    /// first one. A value or condition for a further field is then a compile-time error, unless you name that field
+    /// too.
+    ///
+    /// For a multi-valued field (see Index), values and conditions apply to its elements, so rows in which that field
+    /// is empty never match. If that field is not the first, the query must have a value or a condition for it.
+    /// Otherwise it does not compile, or fails with Errc::invalid_argument when it is run.
     ///
     /// The query reads the index entries from one shard, and then fetches each row from the shard that owns it.
     template <auto... members, class... Named>
         requires(sizeof...(members) != 0)
     [[nodiscard]] auto by(const Named&... named) const {
-        static_cast<void>(sizeof(this->check()));
-        constexpr std::size_t position = Indexes::template find<members...>();
-        static_assert(position < Indexes::size, "kvilt: this table has no index that starts with these fields. Declare "
-                                                "one, such as kvilt::Index<&Order::status>.");
-        if constexpr (position < Indexes::size) {
-            using Index = typename Indexes::template At<position>;
-            constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
-            static_assert(sizeof...(Named) <= Index::size,
-                          "kvilt: this query specifies more fields than the index has.");
-            constexpr bool repeats_rows = Index::multi_valued && sizeof...(Named) <= Index::list_position();
-            using Source = std::conditional_t<repeats_rows, collections::TableSource<S, all, Index, Row, Key>,
-                                              collections::TableSource<S, all, Index>>;
-            return collections::make_query<Row, typename Index::template Members<partition, sort...>>(
-                Source{backend_, at_, collection_, position},
-                collection_ ? Bytes(indexes().prefix(position)) : this->row_prefix(), named...);
-        }
+        return query_index<Index<members...>, false>(named...);
     }
     /// Returns a Query that uses a secondary index, without needing the `template` keyword in generic code.
     ///
     ///     t.in(orders).by(kvilt::Index<&Order::status>(), "open")
+    ///
+    /// If the table has an index on exactly these fields, the query accepts conditions even if other indexes start with
+    /// the same fields.
     template <class Index, class... Named>
         requires collections::is_index<Index>
     [[nodiscard]] auto by(Index, const Named&... named) const {
-        return Index::ask(*this, named...);
+        return query_index<Index, true>(named...);
     }
 
     /// Estimates how many bytes the rows and their declared indexes take, without scanning. See
@@ -639,6 +632,37 @@ private:
         KVILT_TRY_ASSIGN(opened,
                          collections::open_collection<Row, Entries>(store, std::move(program), creates, functions...));
         return rebind<Store>({detail::BackendAccess::ref(store), std::move(opened)});
+    }
+
+    // Implements by(). `names_index` is true if the caller has passed an index rather than some leading fields.
+    template <class Wanted, bool names_index, class... Named>
+    auto query_index(const Named&... named) const {
+        static_cast<void>(sizeof(this->check()));
+        constexpr std::size_t values = sizeof...(Named);
+        constexpr collections::IndexChoice choice = Indexes::template choose<Wanted>(values);
+        constexpr bool ambiguous = choice.candidates > 1 && !(names_index && choice.exact);
+        static_assert(choice.matching != 0, "kvilt: this table has no index that starts with these fields. Declare "
+                                            "one, such as kvilt::Index<&Order::status>.");
+        static_assert(choice.matching == 0 || choice.candidates != 0,
+                      "kvilt: this query specifies more fields than the index has.");
+        static_assert(choice.candidates == 0 || choice.found,
+                      "kvilt: this query would miss the rows in which the index's vector or set is empty. Declare an "
+                      "index without that field, or name the field in by<...>() and give it a value or a condition.");
+        static_assert(!ambiguous || values <= Wanted::size,
+                      "kvilt: several indexes start with these fields. Name a field for each value in by<...>().");
+        if constexpr (choice.found) {
+            using Chosen = typename Indexes::template At<choice.position>;
+            constexpr bool all = collections::needs_order<S, values == 0>();
+            constexpr bool repeats_rows = Chosen::multi_valued && values == Chosen::list_position();
+            using Plain = std::conditional_t<repeats_rows, collections::TableSource<S, all, Chosen, Row, Key>,
+                                             collections::TableSource<S, all, Chosen>>;
+            using Source = std::conditional_t<
+                ambiguous && values == Wanted::size, collections::WithoutConditions<Plain>,
+                std::conditional_t<repeats_rows && values != 0, collections::WithCondition<Plain>, Plain>>;
+            return collections::make_query<Row, typename Chosen::template Members<partition, sort...>>(
+                Source{Plain{backend_, at_, collection_, choice.position}},
+                collection_ ? Bytes(indexes().prefix(choice.position)) : this->row_prefix(), named...);
+        }
     }
 
     // Returns the row's key in the store, or nothing if an argument is outside the range of its field.

@@ -95,7 +95,9 @@ TEST_CASE("a multi-valued index has one entry for each distinct element") {
     CHECK(ids_of(posts.by<&Post::tags>("b")) == "12");
     CHECK(ids_of(posts.by<&Post::tags>("b").from(2)) == "2");
     CHECK(ids_of(posts.by<&Post::title>("x", 5)) == "12");
-    CHECK(ids_of(posts.by<&Post::title>("x")) == "12");
+    auto by_score = posts.by<&Post::title, &Post::scores>("x");
+    CHECK(by_score.count().error() == Errc::invalid_argument); // it would miss the posts without scores
+    CHECK(ids_of(by_score.from(-1'000)) == "12");
     CHECK(posts.update(1, [](Post& post) { post.tags = {"c", "b"}; }).value());
     CHECK(ids_of(posts.by<&Post::tags>("a")) == "");
     CHECK(ids_of(posts.by<&Post::tags>("c")) == "1");

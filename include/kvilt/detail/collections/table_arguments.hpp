@@ -24,6 +24,41 @@ inline constexpr bool is_index<Index<members...>> = true;
 template <auto... members>
 inline constexpr bool is_index<UniqueIndex<members...>> = true;
 
+// Chooses the index for a query.
+//
+// 1. An index on exactly the requested fields comes first. Otherwise, the first suitable index is chosen.
+// 2. A multi-valued index lacks the rows whose vector is empty, so it is suitable only if the query is about that
+//    vector: the vector comes first, the query gives an element, or the query names the vector and puts a condition on
+//    it.
+// 3. The meaning of a value or a condition never depends on which of several indexes is chosen. Otherwise, adding an
+//    index would change the rows that existing queries return or erase.
+struct IndexChoice {
+    std::size_t fields = 0; // the number of fields that the query names
+    std::size_t values = 0; // the number of values that it gives
+
+    std::size_t seen = 0;
+    std::size_t matching = 0;   // the indexes that start with the fields
+    std::size_t candidates = 0; // the matching indexes that have a field for each value
+    bool found = false;
+    bool exact = false;
+    std::size_t position = 0;
+
+    // Must be called for each index, in order.
+    constexpr void consider(bool matches, std::size_t size, std::size_t list_position) {
+        const std::size_t own = seen++;
+        if (!matches) return;
+        ++matching;
+        if (values > size) return;
+        ++candidates;
+        const bool suitable =
+            list_position == size || list_position < values || (list_position == values && values < fields);
+        if (!suitable || exact || (found && size != fields)) return;
+        found = true;
+        exact = size == fields;
+        position = own;
+    }
+};
+
 template <bool auto_increment, class... Indexes>
 struct IndexList {
     static constexpr bool has_sequence = auto_increment;
@@ -38,13 +73,12 @@ struct IndexList {
     template <class Row, class Key, class S>
     using TableOf = std::conditional_t<std::is_same_v<S, Database>, TableWith<Row, Key>, TableWith<Row, Key, S>>;
 
-    // Returns the position of the first index that starts with these fields, or `size` if there is none.
-    template <auto... members>
-    static consteval std::size_t find() {
-        constexpr bool fits[] = {Indexes::template begins_with<members...>()..., true};
-        std::size_t position = 0;
-        while (!fits[position]) ++position;
-        return position;
+    // `Wanted` is an index on the fields that the query names.
+    template <class Wanted>
+    static consteval IndexChoice choose(std::size_t values) {
+        IndexChoice choice{.fields = Wanted::size, .values = values};
+        (choice.consider(Indexes::template begins_with<Wanted>(), Indexes::size, Indexes::list_position()), ...);
+        return choice;
     }
 
     // Returns the table's name, key and indexes in the form that the catalogue stores.

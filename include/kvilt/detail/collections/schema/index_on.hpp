@@ -53,23 +53,17 @@ struct IndexOn {
     using Members = std::conditional_t<is_unique, std::tuple<IndexedTypeOf<members>...>,
                                        std::tuple<IndexedTypeOf<members>..., TypeOf<primary>...>>;
 
-    // Whether `wanted` is a prefix of the index's fields.
-    template <auto... wanted>
+    using Fields = std::tuple<Constant<members>...>;
+
+    // Whether the fields of the index `Wanted` are a prefix of this index's fields.
+    template <class Wanted>
     static consteval bool begins_with() {
-        if constexpr (sizeof...(wanted) > sizeof...(members))
+        if constexpr (Wanted::size > size)
             return false;
         else
             return []<std::size_t... n>(std::index_sequence<n...>) {
-                using Wanted = std::tuple<Constant<wanted>...>;
-                using Own = std::tuple<Constant<members>...>;
-                return (std::is_same_v<std::tuple_element_t<n, Wanted>, std::tuple_element_t<n, Own>> && ...);
-            }(std::make_index_sequence<sizeof...(wanted)>());
-    }
-
-    // Implements table.by(index, ...).
-    template <class Table, class... Named>
-    static auto ask(const Table& table, const Named&... named) {
-        return table.template by<members...>(named...);
+                return std::is_same_v<typename Wanted::Fields, std::tuple<std::tuple_element_t<n, Fields>...>>;
+            }(std::make_index_sequence<Wanted::size>());
     }
 
     // Appends the names and types of the fields. Returns false if one of them is not stored with the row.

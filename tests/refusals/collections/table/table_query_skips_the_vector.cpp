@@ -1,0 +1,13 @@
+// expect: kvilt: this query would miss the rows
+#include <kvilt/store.hpp>
+#include <kvilt/table.hpp>
+
+struct Issue {
+    int id = 0;
+    int project = 0;
+    std::vector<int> labels;
+};
+using Issues =
+    kvilt::Table<Issue, kvilt::PrimaryKey<&Issue::id>, kvilt::Index<&Issue::project, &Issue::labels>, kvilt::Store<>>;
+
+auto refused(const Issues& issues) { return issues.by<&Issue::project>(1); }
