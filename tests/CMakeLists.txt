@@ -245,6 +245,12 @@ target_compile_definitions(tidy PRIVATE
 add_test(NAME tidy COMMAND tidy)
 set_tests_properties(tidy PROPERTIES LABELS house)
 
+add_executable(fast_math fast_math/fast_math_test.cpp)
+target_link_libraries(fast_math PRIVATE kvilt::kvilt kvilt_test_main kvilt_warnings)
+target_compile_options(fast_math PRIVATE -O2 -ffast-math)
+target_link_options(fast_math PRIVATE -ffast-math)
+kvilt_test(fast_math house 60 fast_math)
+
 include(headers_alone.cmake)
 include(tidy/lint.cmake)
 include(coverage/coverage.cmake)

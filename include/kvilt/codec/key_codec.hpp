@@ -23,8 +23,8 @@ struct KeyCodec<std::string> {
 
 /// The order-preserving codec for numbers, enums, times, and composite keys made of supported types.
 ///
-/// For floating-point keys, -0 and 0 are the same key, and all NaNs are one key that sorts after infinity. A `char`
-/// sorts as an unsigned byte.
+/// For floating-point keys, -0 and 0 are the same key, and all NaNs are one key that sorts after infinity, even with
+/// `-ffast-math`. A `char` sorts as an unsigned byte.
 template <typed::BuiltInKey T>
     requires(!BytesLike<T>)
 struct KeyCodec<T> {

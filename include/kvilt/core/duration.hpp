@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/detail/core/floats.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -36,10 +37,12 @@ private:
             if (!__builtin_mul_overflow(ticks, Factor::num, &units)) return units;
             return ticks > 0 ? count_max : -count_max;
         } else {
+            if constexpr (std::is_floating_point_v<Rep>)
+                if (detail::is_nan(static_cast<double>(ticks))) return count_max;
             const long double units = static_cast<long double>(ticks) * static_cast<long double>(Factor::num) /
                                       static_cast<long double>(Factor::den);
             constexpr auto limit = static_cast<long double>(count_max);
-            if (!(units < limit)) return count_max;
+            if (units >= limit) return count_max;
             if (units <= -limit) return -count_max;
             return static_cast<std::int64_t>(units < 0 ? units - 0.5L : units + 0.5L);
         }

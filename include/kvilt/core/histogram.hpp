@@ -3,6 +3,7 @@
 
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/floats.hpp>
 
 #include <algorithm>
 #include <array>
@@ -57,6 +58,7 @@ struct Histogram {
     ///
     /// The result overestimates by at most 12.5%, and is 0 if no calls were recorded.
     std::chrono::nanoseconds percentile(double share) const noexcept {
+        if (detail::is_nan(share)) share = 1;
         const std::uint64_t all = count();
         const auto rank = static_cast<std::uint64_t>(std::ceil(std::clamp(share, 0.0, 1.0) * static_cast<double>(all)));
         std::uint64_t seen = 0;

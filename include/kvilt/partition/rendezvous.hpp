@@ -2,6 +2,7 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/partition/fixed_slots.hpp>
 
 #include <bit>
@@ -44,7 +45,8 @@ public:
     // the nodes in the same order.
     std::pair<double, std::uint64_t> score(ShardId slot, std::uint32_t node) const noexcept {
         const std::uint64_t score = mix(mix(slot), node);
-        return {weighted_ ? capacities_[node] / static_cast<double>(minus_log2(score)) : 0, score};
+        return {weighted_ ? kvilt::detail::divide(capacities_[node], static_cast<double>(minus_log2(score))) : 0,
+                score};
     }
 
     // Returns the node with the highest score. A node can beat the best one so far only if it has a higher random

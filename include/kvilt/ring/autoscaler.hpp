@@ -2,6 +2,7 @@
 // See docs/policies/replication.md.
 #pragma once
 
+#include <kvilt/detail/core/floats.hpp>
 #include <kvilt/ring.hpp>
 
 #include <algorithm>
@@ -152,7 +153,7 @@ private:
     static Result<AutoscalerOptions> checked(AutoscalerOptions options) {
         const auto refuse = [](const char* why) { return failure(Errc::invalid_option, "scale ring", why); };
         options.nodes_min = std::max(options.nodes_min, copies);
-        if (!(options.requests_per_second_per_node > 0))
+        if (detail::is_nan(options.requests_per_second_per_node) || options.requests_per_second_per_node <= 0)
             return refuse(
                 "requests_per_second_per_node must be positive: set it to the request rate that one node can handle");
         if (options.nodes_max < options.nodes_min)

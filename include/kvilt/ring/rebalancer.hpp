@@ -2,6 +2,7 @@
 // See docs/policies/replication.md.
 #pragma once
 
+#include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/ring/placement/load_plan.hpp>
 #include <kvilt/ring.hpp>
 
@@ -20,7 +21,7 @@ namespace kvilt {
 /// Options for Rebalancer.
 struct RebalancerOptions {
     /// The highest acceptable ratio of the busiest node's load to the average load, after adjusting for capacity. It
-    /// should be greater than 1. A higher value tolerates more skew and moves less data.
+    /// must be at least 1. A higher value tolerates more skew and moves less data.
     double imbalance_max = 1.3;
 
     /// The number of consecutive steps that must observe an overload before shards are split or moved. A higher value
@@ -94,6 +95,7 @@ public:
     /// only in later steps. The call blocks until the affected data has moved. If it fails, the next step finishes the
     /// interrupted move.
     ///
+    /// @retval Errc::invalid_option `imbalance_max` is less than 1, or NaN.
     /// @retval Errc::unavailable A node is down or unreachable, so shards cannot move.
     /// @retval Errc::invalid_argument A concurrent membership change invalidated the planned move or split.
     /// @retval Errc::io A system call failed on one of the nodes.
@@ -103,6 +105,8 @@ public:
     /// @retval Errc::closed The store has been closed.
     [[nodiscard]] OwningResult<RebalancingReport> step() {
         KVILT_TRY(store_.check());
+        if (detail::is_nan(options_.imbalance_max) || options_.imbalance_max < 1)
+            return failure(Errc::invalid_option, "rebalance", "imbalance_max must be at least 1");
         const std::vector<double> requests = measure();
         KVILT_TRY(store_->cluster().continue_moves());
         cluster::LoadPlan plan = make_plan(requests);

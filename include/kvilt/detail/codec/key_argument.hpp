@@ -99,6 +99,10 @@ std::optional<T> convert_key(const Argument& argument) {
         if (static_cast<Argument>(converted) != argument || (converted < T{}) != (argument < Argument{}))
             return std::nullopt;
         return converted;
+    } else if constexpr (std::same_as<T, double> && std::same_as<Argument, float>) {
+        return detail::to_double(argument);
+    } else if constexpr (std::same_as<T, float> && std::same_as<Argument, double>) {
+        return detail::to_float(argument);
     } else if constexpr (Float<T> && std::is_arithmetic_v<Argument>) {
         return static_cast<T>(argument);
     } else {

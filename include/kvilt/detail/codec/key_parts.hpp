@@ -114,7 +114,7 @@ bool read_key_part(coding::Reader& from, T& key) {
 
 template <Scalar T>
 struct KeyPart<T> {
-    static void append(std::string& to, T key) {
+    static void append(std::string& to, const T& key) {
         const std::uint64_t sorted = coding::byte_swap(std::uint64_t{to_sortable(key)} << (64 - 8 * sizeof(T)));
         to.append(reinterpret_cast<const char*>(&sorted), sizeof(T));
     }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/detail/core/floats.hpp>
 
 #include <bit>
 #include <concepts>
@@ -73,13 +74,19 @@ constexpr bool sorts_signed() noexcept {
         return std::is_signed_v<T> && !std::same_as<T, char>;
 }
 
+template <Float T>
+inline constexpr auto infinity_bits =
+    static_cast<Bits<T>>(sizeof(T) == 4 ? detail::float_infinity : detail::double_infinity);
+
 // a < b if and only if to_sortable(a) < to_sortable(b). +0 and -0 map to the same number, and all NaNs map to a single
-// number above infinity.
+// number above infinity. Floats are never compared as floats: see floats.hpp.
 template <Scalar T>
-constexpr Bits<T> to_sortable(T value) noexcept {
+constexpr Bits<T> to_sortable(const T& value) noexcept {
     if constexpr (Float<T>) {
-        if (value != value) return std::numeric_limits<Bits<T>>::max();
-        const Bits<T> bits = value == T{0} ? Bits<T>{0} : to_bits(value);
+        const Bits<T> bits = detail::opaque(std::bit_cast<Bits<T>>(value));
+        const Bits<T> magnitude = bits & ~sign_bit<T>;
+        if (magnitude > infinity_bits<T>) return std::numeric_limits<Bits<T>>::max();
+        if (magnitude == 0) return sign_bit<T>;
         return (bits & sign_bit<T>) != 0 ? static_cast<Bits<T>>(~bits) : static_cast<Bits<T>>(bits | sign_bit<T>);
     } else if constexpr (sorts_signed<T>()) {
         return static_cast<Bits<T>>(to_bits(value) ^ sign_bit<T>);
@@ -91,7 +98,8 @@ constexpr Bits<T> to_sortable(T value) noexcept {
 template <Scalar T>
 constexpr T from_sortable(Bits<T> sorted) noexcept {
     if constexpr (Float<T>) {
-        if (sorted == std::numeric_limits<Bits<T>>::max()) return std::numeric_limits<T>::quiet_NaN();
+        constexpr Bits<T> quiet_nan = infinity_bits<T> | infinity_bits<T> >> 1;
+        if (sorted == std::numeric_limits<Bits<T>>::max()) return from_bits<T>(detail::opaque(quiet_nan));
         return from_bits<T>((sorted & sign_bit<T>) != 0 ? static_cast<Bits<T>>(sorted & ~sign_bit<T>)
                                                         : static_cast<Bits<T>>(~sorted));
     } else if constexpr (sorts_signed<T>()) {

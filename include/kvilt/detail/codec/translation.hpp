@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/floats.hpp>
 
 #include <bit>
 #include <cstdint>
@@ -152,7 +153,8 @@ private:
         if (step.from.is_signed && !step.from.is_real && bytes < 8 && (bits >> (8 * bytes - 1)) != 0)
             bits |= ~std::uint64_t{0} << (8 * bytes);
         if (step.to.is_real) {
-            const double number = step.from.is_real     ? std::bit_cast<float>(static_cast<std::uint32_t>(bits))
+            const double number = step.from.is_real
+                                      ? detail::to_double(std::bit_cast<float>(static_cast<std::uint32_t>(bits)))
                                   : step.from.is_signed ? static_cast<double>(static_cast<std::int64_t>(bits))
                                                         : static_cast<double>(bits);
             bits = step.to.bytes == 8 ? std::bit_cast<std::uint64_t>(number)

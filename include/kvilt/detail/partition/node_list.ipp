@@ -1,6 +1,7 @@
 // Definitions for node_list.hpp.
 #pragma once
 
+#include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/partition/node_list.hpp>
 
 namespace kvilt::partition::detail {
@@ -20,7 +21,7 @@ KVILT_DECL Result<void> check_node_list(const char* policy, const NodeList& node
                            ": each node is an engine with its own log and index, so use fewer");
     std::uint32_t number = 0;
     for (const NodeSpec& node : nodes) {
-        if (!(node.capacity >= capacity_min && node.capacity <= capacity_max)) // also rejects NaN
+        if (kvilt::detail::is_nan(node.capacity) || node.capacity < capacity_min || node.capacity > capacity_max)
             return refuse(number, "has capacity " + text_of(node.capacity) + ", which is not between " +
                                       text_of(capacity_min) + " and " + text_of(capacity_max) +
                                       ": specify its size relative to the other nodes");

@@ -1,6 +1,7 @@
 // Definitions for slot_assignment.hpp.
 #pragma once
 
+#include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/partition/slot_assignment.hpp>
 
 namespace kvilt::partition::detail {
@@ -8,7 +9,7 @@ namespace kvilt::partition::detail {
 KVILT_DECL std::vector<std::size_t> apportion(const std::vector<double>& capacities, std::size_t total) {
     using Claim = std::pair<double, std::size_t>; // priority and node
     const auto claim = [&](std::size_t share, std::size_t node) {
-        return Claim(static_cast<double>(2 * share - 1) / capacities[node], node);
+        return Claim(kvilt::detail::divide(static_cast<double>(2 * share - 1), capacities[node]), node);
     };
     double sum = 0;
     for (const double capacity : capacities) sum += capacity;
@@ -49,7 +50,7 @@ KVILT_DECL std::vector<NodeId> assign_in_turn(const NodeList& nodes, std::size_t
         const std::uint32_t node = claims.top().second;
         claims.pop();
         owners.push_back({node});
-        claims.emplace(static_cast<double>(2 * ++shares[node] + 1) / capacities[node], node);
+        claims.emplace(kvilt::detail::divide(static_cast<double>(2 * ++shares[node] + 1), capacities[node]), node);
     }
     return owners;
 }
@@ -72,7 +73,8 @@ KVILT_DECL std::vector<NodeId> assign_by_borders(const NodeList& nodes, std::siz
     double before = 0;
     for (const NodeSpec& node : nodes) {
         before += node.capacity;
-        const auto end = static_cast<std::size_t>(__builtin_llround(static_cast<double>(total) * before / sum));
+        const auto end = static_cast<std::size_t>(
+            __builtin_llround(kvilt::detail::divide(static_cast<double>(total) * before, sum)));
         owners.resize(std::max(end, owners.size()), NodeId{number});
         ++number;
     }

@@ -2,6 +2,7 @@
 // docs/policies/replication.md
 #pragma once
 
+#include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
 #include <kvilt/detail/ring/maintenance/rebuild.hpp>
@@ -178,7 +179,7 @@ private:
         return failure(Errc::invalid_argument, "look up node", "there is no " + name_of(node) + " in this ring");
     }
     static Result<void> check_capacity(double capacity) {
-        if (capacity >= 1e-9 && capacity <= 1e9) return {};
+        if (!kvilt::detail::is_nan(capacity) && capacity >= 1e-9 && capacity <= 1e9) return {};
         return failure(Errc::invalid_argument, "set capacity", "the capacity must be between 1e-9 and 1e9");
     }
     // Every node except `dead` must be running, because each has to store the new member table.

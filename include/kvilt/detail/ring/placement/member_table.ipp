@@ -1,6 +1,7 @@
 // Definitions for member_table.hpp.
 #pragma once
 
+#include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/ring/placement/member_table.hpp>
 
 namespace kvilt::cluster {
@@ -48,7 +49,9 @@ KVILT_DECL std::optional<MemberTable> MemberTable::decode(Bytes encoded) {
         if (state > static_cast<std::uint8_t>(MemberState::unused)) return {};
         member.state = static_cast<MemberState>(state);
         member.spec.capacity = std::bit_cast<double>(reader.fixed<std::uint64_t>());
-        if (!(member.spec.capacity > 0 && member.spec.capacity < capacity_max)) return {};
+        if (kvilt::detail::is_nan(member.spec.capacity) || member.spec.capacity <= 0 ||
+            member.spec.capacity >= capacity_max)
+            return {};
         member.spec.directory = reader.length_prefixed();
         member.spec.rack = reader.length_prefixed();
         member.spec.site = reader.length_prefixed();
