@@ -35,11 +35,9 @@ int main() {
     shop.apply(batch).value();
 
     std::int64_t cents = 0;
-    for (auto [key, order] : shop.scan<UserKey, Order>(kvilt::prefix(kvilt::key<std::tuple<std::string>>({"order"}))))
-        cents += order.cents;
+    for (auto [key, order] : shop.scan<UserKey, Order>(kvilt::keys_with<UserKey>("order"))) cents += order.cents;
     std::size_t roles = 0;
-    for (auto [key, user] : shop.scan<UserKey, User>(kvilt::prefix(kvilt::key<std::tuple<std::string>>({"user"}))))
-        roles += user.roles.size();
+    for (auto [key, user] : shop.scan<UserKey, User>(kvilt::keys_with<UserKey>("user"))) roles += user.roles.size();
     const auto event = shop.get<Event>(kvilt::key<UserKey>({"event", 1})).value();
     return event && event->orders.size() == 2 && cents == 300 && roles == 1 ? 0 : 1;
 }

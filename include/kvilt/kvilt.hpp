@@ -6,6 +6,7 @@
 #pragma once
 
 #include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/key_range.hpp>
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/compose/describe.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>

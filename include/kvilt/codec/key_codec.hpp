@@ -9,8 +9,8 @@ namespace kvilt {
 
 /// Stores a string key as its raw bytes, so `prefix("ab")` matches the keys that start with "ab".
 ///
-/// A string inside a composite key is escaped instead. To match composite keys by their leading fields, encode a tuple
-/// of exactly those field types with kvilt::key().
+/// A string inside a composite key is escaped instead. To match composite keys by their leading fields, use
+/// keys_with().
 template <>
 struct KeyCodec<std::string> {
     /// Marks this codec as built in rather than user-defined.
@@ -30,6 +30,9 @@ template <typed::BuiltInKey T>
 struct KeyCodec<T> {
     /// Marks this codec as built in rather than user-defined.
     using BuiltIn = void;
+    /// Returns true if kvilt::key() returns a TerminatedKey.
+    static constexpr bool is_terminated() { return typed::is_terminated<T>(); }
+
     /// Appends the encoding of `key` to `to`.
     static void append(std::string& to, const T& key) { typed::KeyPart<T>::append(to, key); }
 

@@ -77,6 +77,19 @@ struct KeyLayout<Key, true> {
     static Range keys_with(const std::string& key) { return {key, key + '\0'}; }
 };
 
+// The parameter of Query::prefix(). A std::string_view would take {"ann", "do"} for a pair of iterators.
+struct PrefixText {
+    template <class... Fields>
+    PrefixText(const Fields&... fields) { // NOLINT: intentionally implicit
+        constexpr bool is_text = sizeof...(Fields) == 1 && (BytesLike<Fields> && ...);
+        static_assert(is_text, "kvilt: prefix() takes one string. Pass the fields before it to query(), as in "
+                               "query(7).prefix(\"an\").");
+        if constexpr (is_text) bytes = Bytes(fields...);
+    }
+
+    Bytes bytes{};
+};
+
 // The sources of index queries that must not have a condition, and that must have one. See IndexChoice.
 template <class Source>
 struct WithoutConditions : Source {
@@ -207,13 +220,13 @@ public:
     ///
     /// The field must be a string, or a type whose KeyCodec has `append_prefix()`, such as CaseInsensitive, a
     /// Descending string or a path.
-    Query& prefix(std::string_view text) & {
+    Query& prefix(collections::PrefixText text) & {
         using Next = typename collections::NextMember<Members, named>::type;
         static_assert(typed::HasPrefixes<Next>,
                       "kvilt: prefix() requires the next key field to be a string. To select keys by their leading "
                       "fields, pass those fields to query().");
         std::string beginning;
-        if constexpr (typed::HasPrefixes<Next>) typed::append_key_prefix<Next>(beginning, text);
+        if constexpr (typed::HasPrefixes<Next>) typed::append_key_prefix<Next>(beginning, text.bytes);
         std::string key = first_;
         Layout::append_beginning(key, beginning);
         return narrow(kvilt::prefix(key));
@@ -266,7 +279,7 @@ public:
         return std::move(between(first, last));
     }
     /// Applies prefix() to a temporary query and returns the query by value.
-    Query prefix(std::string_view text) && { return std::move(prefix(text)); }
+    Query prefix(collections::PrefixText text) && { return std::move(prefix(text)); }
     /// Applies reverse() to a temporary query and returns the query by value.
     Query reverse() && { return std::move(reverse()); }
     /// Applies limit() to a temporary query and returns the query by value.

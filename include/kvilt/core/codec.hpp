@@ -46,10 +46,26 @@ struct ValueCodec;
 template <class T>
 concept BytesLike = std::convertible_to<const T&, Bytes>;
 
+/// The result of kvilt::key() if the encoding ends with the terminator of a string or vector.
+///
+/// It behaves like any other string, except that passing it to prefix() is a compile-time error, because it is not a
+/// prefix of the keys in which that string continues. See `<kvilt/codec/key_range.hpp>`.
+struct TerminatedKey : std::string {
+    /// Creates an empty key.
+    TerminatedKey() = default;
+    /// Takes over `bytes`.
+    explicit TerminatedKey(std::string bytes) noexcept : std::string(std::move(bytes)) {}
+    using std::string::operator=;
+};
+
 namespace detail {
 
 template <class T>
-concept IsString = BytesLike<T> && (!std::is_class_v<T> || std::same_as<T, std::string> || std::same_as<T, Bytes>);
+concept IsString = BytesLike<T> && (!std::is_class_v<T> || std::same_as<T, std::string> || std::same_as<T, Bytes> ||
+                                    std::same_as<T, TerminatedKey>);
+
+template <class T>
+concept HasTerminator = KeyCodec<T>::is_terminated();
 
 template <class Codec, class T>
 concept Encodes = requires(std::string& to, const T& object) { Codec::append(to, object); };
@@ -149,9 +165,10 @@ private:
 /// as the original values, and `scan<T>()` decodes them. The encoding matches the way kvilt 0.7 and earlier stored
 /// typed keys.
 template <class T>
-[[nodiscard]] std::string key(const std::type_identity_t<T>& value) {
+[[nodiscard]] std::conditional_t<detail::HasTerminator<T>, TerminatedKey, std::string>
+key(const std::type_identity_t<T>& value) {
     static_cast<void>(NeedsKeyCodec<T>());
-    std::string bytes;
+    decltype(kvilt::key<T>(value)) bytes;
     if constexpr (KeyStoredAsBytes<T>)
         bytes = Bytes(value);
     else if constexpr (CodableKey<T>)

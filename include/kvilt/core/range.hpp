@@ -48,8 +48,7 @@ inline Range between(KeyView first, KeyView last) {
 
 /// Returns the range of keys that start with the bytes of `head`.
 ///
-/// To match the leading fields of composite keys, encode those fields as a tuple with kvilt::key(), even if there is
-/// only one. A plain string is not terminated, so "ann" would also match the keys of "anna".
+/// For keys that were encoded with kvilt::key(), see `<kvilt/codec/key_range.hpp>`.
 inline Range prefix(KeyView head) {
     Range bounds = from(head);
     std::string end = bounds.from;
@@ -58,6 +57,17 @@ inline Range prefix(KeyView head) {
     end.back() = static_cast<char>(static_cast<unsigned char>(end.back()) + 1);
     bounds.to = std::move(end);
     return bounds;
+}
+
+/// Produces a compile-time error for an encoded key whose last field could be meant as a whole or as a beginning.
+template <std::same_as<TerminatedKey> Head>
+Range prefix(const Head&) {
+    static_assert(
+        sizeof(Head) == 0,
+        "kvilt: this key ends in a complete string or vector, so it is not a prefix of longer ones. Use "
+        "prefix<Key>(7, \"an\") to match the beginning of the last field, or keys_with<Key>(7, \"ann\") to match "
+        "whole fields. Both are in <kvilt/codec/key_range.hpp>.");
+    return {};
 }
 
 /// The value that a scan's visitor returns to control the scan.

@@ -1,4 +1,5 @@
 #include <kvilt/codec/key_codec.hpp>
+#include <kvilt/codec/key_range.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/testing/laws/codec.hpp>
 
@@ -69,17 +70,24 @@ TEST_CASE("a prefix of leading fields selects exactly the keys that start with t
     const auto keys = samples::of<Key>(150);
     std::size_t inside = 0;
     for (const auto& [a, b, c] : keys) {
-        const Range one = prefix(key_of(std::tuple(a)));
-        const Range two = prefix(key_of(std::tuple(a, b)));
+        const Range one = keys_with<Key>(a);
+        const Range two = keys_with<Key>(a, int{b});
+        const Range begun = prefix<Key>(a, b, c.substr(0, 1));
         for (const Key& key : keys) {
             const bool begins_one = std::get<0>(key) == a;
             const bool begins_two = begins_one && std::get<1>(key) == b;
             REQUIRE(one.contains(key_of(key)) == begins_one);
             REQUIRE(two.contains(key_of(key)) == begins_two);
+            REQUIRE(begun.contains(key_of(key)) == (begins_two && std::get<2>(key).starts_with(c.substr(0, 1))));
             inside += begins_two ? 1 : 0;
         }
     }
     CHECK(inside >= keys.size());
+    CHECK(keys_with<Key>("eu", 300).empty());
+    using Words = std::vector<std::string>;
+    CHECK(prefix<Words>("a", "b").contains(key<Words>({"a", "bc", "d"})));
+    CHECK_FALSE(keys_with<Words>("a", "b").contains(key<Words>({"a", "bc", "d"})));
+    static_assert(detail::HasTerminator<Key> && detail::HasTerminator<Words> && !detail::HasTerminator<bank::Day>);
     CHECK(prefix(key_of(std::tuple("eu", std::int8_t{7}))).contains(key_of(Key("eu", 7, "anything"))));
     CHECK_FALSE(prefix(key_of(std::tuple("eu", std::int8_t{7}))).contains(key_of(Key("eux", 7, ""))));
     CHECK(prefix(key_of(bank::Day{2024, 2})).contains(key_of(std::tuple(bank::Day{2024, 2}, 1))));

@@ -50,11 +50,6 @@ inline constexpr bool takes_tuple = CompositeKey<T> || is_optional<T> || UserKey
 template <WrapsKey T>
 inline constexpr bool takes_tuple<T> = takes_tuple<typename KeyWrapper<T>::Inner>;
 
-// Whether keys of type T can be selected by the text that they start with.
-template <class T>
-concept HasPrefixes = std::same_as<T, std::string> ||
-                      requires(std::string& to, std::string_view text) { KeyCodec<T>::append_prefix(to, text); };
-
 // Appends the bytes that start each whole key of type T that starts with `text`.
 template <HasPrefixes T>
 void append_key_prefix(std::string& to, std::string_view text) {

@@ -265,4 +265,30 @@ struct KeyPart<T> {
     }
 };
 
+// Whether keys of type T can be selected by the text that they start with.
+template <class T>
+concept HasPrefixes = std::same_as<T, std::string> ||
+                      requires(std::string& to, std::string_view text) { KeyCodec<T>::append_prefix(to, text); };
+
+// Whether the last field of the key part T is a string or a vector, whose terminator then ends the encoding.
+template <class T>
+consteval bool is_terminated() {
+    if constexpr (WrapsKey<T>) {
+        return is_terminated<typename KeyWrapper<T>::Inner>();
+    } else if constexpr (UserKey<T>) {
+        return HasPrefixes<T>;
+    } else if constexpr (BytesLike<T> || requires { typename T::allocator_type; }) {
+        return true;
+    } else if constexpr (requires { requires std::same_as<T, std::optional<typename T::value_type>>; }) {
+        return is_terminated<typename T::value_type>();
+    } else if constexpr (requires { requires std::tuple_size<T>::value != 0; }) {
+        return is_terminated<std::remove_cvref_t<std::tuple_element_t<std::tuple_size_v<T> - 1, T>>>();
+    } else if constexpr (StructOfKeyParts<T>) {
+        return with_members<T>(
+            []<class... M>(M...) { return std::bool_constant<is_terminated<std::tuple<typename M::type...>>()>(); });
+    } else {
+        return false;
+    }
+}
+
 } // namespace kvilt::typed
