@@ -132,7 +132,7 @@ endfunction()
 set(unit_groups
     "store=backend|backup|database|engine|expiry|feed|front|monitoring|salvage|shards|transfer"
     "store=codec/alternatives|codec/time|secondary"
-    "store=collections/multi_valued|collections/sequence"
+    "store=collections/field_types|collections/multi_valued|collections/sequence"
     "ring=allocations/ring_hot_path|transfer/dual_store"
     "collections=txn"
     "env=testing/memory_world")

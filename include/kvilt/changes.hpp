@@ -141,11 +141,11 @@ template <class S, class Use>
         auto rows = collections::shard_cursor(backend, shard, all(), moment.at());
         while (rows.next()) {
             records.add({.key = rows.key(), .cell = rows.cell()});
-            if (records.bytes().size() >= part_bytes) KVILT_TRY(pass_on(records, {}, use));
+            if (records.bytes().size() >= part_bytes) KVILT_TRY(kvilt::pass_on(records, {}, use));
         }
         KVILT_TRY(rows.status());
     }
-    KVILT_TRY(pass_on(records, cluster::encode_positions(moment.positions()), use));
+    KVILT_TRY(kvilt::pass_on(records, cluster::encode_positions(moment.positions()), use));
     return Feed::open(ref, moment.positions());
 }
 

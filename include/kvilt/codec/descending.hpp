@@ -72,7 +72,7 @@ struct KeyWrapper<Descending<T>> {
     template <class Argument>
     static Fit fit(std::string& to, const Argument& argument) {
         const std::size_t first = to.size();
-        const Fit ascending = fit_part<T>(to, argument);
+        const Fit ascending = typed::fit_part<T>(to, argument);
         invert_from(to, first);
         if (ascending == Fit::exact) return Fit::exact;
         return ascending == Fit::below_all ? Fit::above_all : Fit::below_all;

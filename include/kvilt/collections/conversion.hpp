@@ -115,10 +115,10 @@ void add_function(Declaration& program, const Function& function) {
     constexpr std::uint32_t number = migration_number<Function>;
     program.migration = number;
     if constexpr (number == 0) {
-        program.conversions.push_back(conversion_by<Value, 0>(function));
+        program.conversions.push_back(collections::conversion_by<Value, 0>(function));
         program.assign_stages = assign_stages;
     } else if constexpr (!std::is_null_pointer_v<decltype(function.function)>) {
-        program.conversions.push_back(conversion_by<Value, number>(function.function));
+        program.conversions.push_back(collections::conversion_by<Value, number>(function.function));
     }
 }
 
@@ -147,7 +147,7 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&
     program.maintains_indexes = CommitsRows<Backend>;
     constexpr Capabilities shared{Capability::remote, Capability::fences};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
-    (add_function<Value>(program, functions), ...);
+    (collections::add_function<Value>(program, functions), ...);
     constexpr bool may_upgrade = sizeof...(Functions) != 0 || !std::is_same_v<Indexes, NoIndexes>;
     if constexpr (may_upgrade && CommitsRows<Backend> && S::template has<Capability::ordered_keys>) {
         auto&& erased = erase_type(backend);

@@ -58,7 +58,7 @@ template <class Value, class B>
 Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B> at = {}) {
     std::optional<Value> value;
     std::optional<Error> error;
-    KVILT_TRY(view_value(backend, key, at, [&](Bytes bytes) {
+    KVILT_TRY(detail::view_value(backend, key, at, [&](Bytes bytes) {
         if (auto decoded = decode_value<Value>(bytes))
             value.emplace(std::move(*decoded));
         else
@@ -73,7 +73,7 @@ template <class Value, class B>
     requires std::same_as<Value, std::string>
 Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B> at = {}) {
     Answer<std::optional<Value>> answer(std::optional<Value>{});
-    Result<bool> found = view_value(backend, key, at, [&](Bytes bytes) { answer->emplace(bytes); });
+    Result<bool> found = detail::view_value(backend, key, at, [&](Bytes bytes) { answer->emplace(bytes); });
     if (!found) answer = take_error(found.error());
     return answer;
 }

@@ -145,9 +145,9 @@ template <class Key, class Value, class Leased, class Visitor>
         auto value = decode_value<ScanDecoded<Value>>(cursor.value());
         if (!value) return stop(std::unexpected(std::move(value).error()));
         if constexpr (std::is_void_v<Key>)
-            return wants_more(visit, values.from(*value)) || stop({});
+            return detail::wants_more(visit, values.from(*value)) || stop({});
         else
-            return wants_more(visit, keys.from(*key), values.from(*value)) || stop({});
+            return detail::wants_more(visit, keys.from(*key), values.from(*value)) || stop({});
     });
     return stopped ? std::move(*stopped) : leased.status();
 }

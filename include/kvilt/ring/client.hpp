@@ -74,8 +74,8 @@ struct ClientBackend {
 
     template <class Options>
     WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options) const {
-        if (value) return requests.put(key, *value, as_ring_options<PutOptions>(options));
-        return requests.erase(key, as_ring_options<EraseOptions>(options));
+        if (value) return requests.put(key, *value, detail::as_ring_options<PutOptions>(options));
+        return requests.erase(key, detail::as_ring_options<EraseOptions>(options));
     }
 
     template <class Use>

@@ -14,6 +14,7 @@ inline constexpr std::string_view codec_names[] = {"", "plain", "other"};
 template <std::size_t name>
 struct Coded {
     std::string text{};
+    bool operator==(const Coded&) const = default;
 };
 using Unnamed = Coded<0>; // as in kvilt 0.13, which did not require a name
 using Plain = Coded<1>;

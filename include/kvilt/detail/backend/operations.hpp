@@ -23,9 +23,9 @@ const void* identity_of(const B& backend) noexcept {
 // Returns Errc::invalid_argument if this thread is inside a callback or transaction of the store.
 template <class B>
 Result<void> check_may_close(const B& backend) {
-    KVILT_TRY(RunningTransaction::check_none(identity_of(backend), "close store", "close it later"));
+    KVILT_TRY(RunningTransaction::check_none(detail::identity_of(backend), "close store", "close it later"));
     if constexpr (Provides<B, Capability::embedded>) KVILT_TRY(backend.check_may_close());
-    if (RunningCallback::exists_for(identity_of(backend))) return closed_by_callback();
+    if (RunningCallback::exists_for(detail::identity_of(backend))) return closed_by_callback();
     return {};
 }
 
@@ -95,7 +95,7 @@ Result<void> read_many(const B& backend, std::span<const Bytes> keys, ReadAtOf<B
     if constexpr (Provides<B, Capability::multi_get>)
         return backend.read_many(keys, at, use);
     else
-        return read_one_by_one(backend, keys, at, use);
+        return detail::read_one_by_one(backend, keys, at, use);
 }
 
 // Evaluates a condition against the latest state. The caller must exclude other writers.
@@ -197,7 +197,7 @@ template <class B>
 Result<void> add_put(B& backend, Batch& batch, Bytes key, Bytes value, const typename B::PutOptions& options) {
     KVILT_TRY_ASSIGN(deadline, backend.deadline_of(options));
     const DeadlineStamp stamp(deadline);
-    batch.add_row({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}}, identity_of(backend));
+    batch.add_row({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}}, detail::identity_of(backend));
     return {};
 }
 

@@ -131,8 +131,9 @@ template <class T>
 inline constexpr NeverConstructed<T> never_constructed{};
 
 template <class T>
-inline constexpr auto member_addresses = bind_members(Count<count_members<T>()>(), never_constructed<T>.object,
-                                                      [](const auto&... members) { return std::tuple(&members...); });
+inline constexpr auto member_addresses =
+    typed::bind_members(Count<count_members<T>()>(), never_constructed<T>.object,
+                        [](const auto&... members) { return std::tuple(&members...); });
 
 // The field's name is at the end of the function signature: g++ writes "[... address = (& ...::Item::cents)]", and
 // clang writes "[address = &....cents]".

@@ -81,7 +81,8 @@ Fit fit_first_members(std::string& to, const Arguments&... arguments) {
                   "kvilt: there are more arguments than the key has fields.");
     Fit fit = Fit::exact;
     [&]<std::size_t... n>(std::index_sequence<n...>) {
-        static_cast<void>((((fit = fit_part<std::tuple_element_t<n, Members>>(to, arguments)) == Fit::exact) && ...));
+        static_cast<void>(
+            (((fit = typed::fit_part<std::tuple_element_t<n, Members>>(to, arguments)) == Fit::exact) && ...));
     }(std::index_sequence_for<Arguments...>());
     return fit;
 }
@@ -108,7 +109,7 @@ std::optional<T> convert_key(const Argument& argument) {
             if constexpr (std::integral<CountOf<T>>) { // one tick of the argument is then a whole number of T's ticks
                 constexpr auto ticks = std::ratio_divide<typename Argument::period, typename T::period>::num;
                 CountOf<T> count{};
-                if (__builtin_mul_overflow(count_of(argument), ticks, &count)) return std::nullopt;
+                if (__builtin_mul_overflow(typed::count_of(argument), ticks, &count)) return std::nullopt;
             }
         }
         return T{argument};
@@ -128,7 +129,8 @@ template <class T>
 struct CheckedInteger {
     template <std::integral Argument>
     CheckedInteger(Argument argument) // NOLINT: implicit, to accept an integer in braces
-        : value(static_cast<T>(argument)), fit(convert_key<T>(argument) ? Fit::exact : side_of(argument)) {}
+        : value(static_cast<T>(argument)),
+          fit(typed::convert_key<T>(argument) ? Fit::exact : typed::side_of(argument)) {}
 
     T value;
     Fit fit;
@@ -164,32 +166,33 @@ struct BracedKeyOf<std::pair<A, B>> {
 template <class T, class Argument>
 Fit fit_part(std::string& to, const Argument& argument) {
     if constexpr (std::same_as<T, Argument>) {
-        append_key_part(to, argument);
+        typed::append_key_part(to, argument);
     } else if constexpr (WrapsKey<T>) {
         std::string bytes;
         const Fit fit = KeyWrapper<T>::fit(bytes, argument);
         fit == Fit::exact ? append_escaped(to, bytes) : append_unterminated(to, bytes);
         return fit;
     } else if constexpr (is_checked_integer<Argument>) {
-        return argument.fit == Fit::exact ? fit_part<T>(to, argument.value) : argument.fit;
+        return argument.fit == Fit::exact ? typed::fit_part<T>(to, argument.value) : argument.fit;
     } else if constexpr (std::same_as<T, std::string> && BytesLike<Argument>) {
         append_escaped(to, Bytes(argument));
     } else if constexpr (CompositeKey<T> && is_tuple<Argument>) {
         static_assert(std::tuple_size_v<Argument> == std::tuple_size_v<typename MembersOf<T>::type>,
                       "kvilt: this tuple does not have the same number of fields as the key.");
-        return std::apply([&](const auto&... members) { return fit_first_members<T>(to, members...); }, argument);
+        return std::apply([&](const auto&... members) { return typed::fit_first_members<T>(to, members...); },
+                          argument);
     } else if constexpr (CompositeKey<T> && is_tuple<T> && std::is_arithmetic_v<Argument>) {
-        return fit_part<T>(to, std::tuple(argument));
+        return typed::fit_part<T>(to, std::tuple(argument));
     } else if constexpr (is_optional<T> && !UserKey<T> && is_optional<Argument>) {
-        return argument ? fit_part<T>(to, *argument) : fit_part<T>(to, T());
+        return argument ? typed::fit_part<T>(to, *argument) : typed::fit_part<T>(to, T());
     } else if constexpr (is_optional<T> && !UserKey<T> &&
                          (std::is_arithmetic_v<Argument> || Time<Argument> || is_tuple<Argument>)) {
         to.push_back('\1'); // see KeyPart<std::optional<T>>
-        return fit_part<typename T::value_type>(to, argument);
+        return typed::fit_part<typename T::value_type>(to, argument);
     } else {
-        const std::optional<T> converted = convert_key<T>(argument);
-        if (!converted) return side_of(argument);
-        append_key_part(to, *converted);
+        const std::optional<T> converted = typed::convert_key<T>(argument);
+        if (!converted) return typed::side_of(argument);
+        typed::append_key_part(to, *converted);
     }
     return Fit::exact;
 }
@@ -202,11 +205,11 @@ Fit fit_key(std::string& to, const Argument& argument) {
     } else if constexpr (WrapsKey<T>) {
         return KeyWrapper<T>::fit(to, argument);
     } else if constexpr (std::same_as<T, std::string> || UserKey<T>) {
-        const std::optional<T> converted = convert_key<T>(argument);
-        if (!converted) return side_of(argument);
+        const std::optional<T> converted = typed::convert_key<T>(argument);
+        if (!converted) return typed::side_of(argument);
         KeyCodec<T>::append(to, *converted);
     } else {
-        return fit_part<T>(to, argument);
+        return typed::fit_part<T>(to, argument);
     }
     return Fit::exact;
 }
@@ -214,11 +217,11 @@ Fit fit_key(std::string& to, const Argument& argument) {
 // These two functions return false if the argument is out of range for the key type.
 template <class T, class Argument>
 bool append_part_as(std::string& to, const Argument& argument) {
-    return fit_part<T>(to, argument) == Fit::exact;
+    return typed::fit_part<T>(to, argument) == Fit::exact;
 }
 template <class T, class Argument>
 bool append_key_as(std::string& to, const Argument& argument) {
-    return fit_key<T>(to, argument) == Fit::exact;
+    return typed::fit_key<T>(to, argument) == Fit::exact;
 }
 
 } // namespace kvilt::typed

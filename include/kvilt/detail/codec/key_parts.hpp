@@ -115,20 +115,20 @@ bool read_key_part(coding::Reader& from, T& key) {
 template <Scalar T>
 struct KeyPart<T> {
     static void append(std::string& to, const T& key) {
-        const std::uint64_t sorted = coding::byte_swap(std::uint64_t{to_sortable(key)} << (64 - 8 * sizeof(T)));
+        const std::uint64_t sorted = coding::byte_swap(std::uint64_t{typed::to_sortable(key)} << (64 - 8 * sizeof(T)));
         to.append(reinterpret_cast<const char*>(&sorted), sizeof(T));
     }
     static bool read(coding::Reader& from, T& key) {
         const auto sorted = static_cast<Bits<T>>(coding::byte_swap(from.fixed<Bits<T>>()) >> (64 - 8 * sizeof(T)));
         if (is_bool<T> && sorted > 1) return false;
         key = from_sortable<T>(sorted);
-        return from.ok() && to_sortable(key) == sorted; // rejects -0 and non-canonical NaNs
+        return from.ok() && typed::to_sortable(key) == sorted; // rejects -0 and non-canonical NaNs
     }
 };
 
 template <Time T>
 struct KeyPart<T> {
-    static void append(std::string& to, const T& key) { KeyPart<CountOf<T>>::append(to, count_of(key)); }
+    static void append(std::string& to, const T& key) { KeyPart<CountOf<T>>::append(to, typed::count_of(key)); }
     static bool read(coding::Reader& from, T& key) {
         CountOf<T> count{};
         const bool good = KeyPart<CountOf<T>>::read(from, count);
@@ -141,7 +141,7 @@ template <PartOfKey T>
 struct KeyPart<std::optional<T>> {
     static void append(std::string& to, const std::optional<T>& key) {
         to.push_back(key ? '\1' : '\0');
-        if (key) append_key_part(to, *key);
+        if (key) typed::append_key_part(to, *key);
     }
     static bool read(coding::Reader& from, std::optional<T>& key)
         requires ReadableKeyPart<T>
@@ -149,7 +149,7 @@ struct KeyPart<std::optional<T>> {
         key.reset();
         const auto present = from.fixed<std::uint8_t>();
         if (present > 1 || !from.ok()) return false;
-        return present == 0 || read_key_part(from, key.emplace());
+        return present == 0 || typed::read_key_part(from, key.emplace());
     }
 };
 
@@ -159,7 +159,7 @@ struct KeyPart<std::vector<T, Allocator>> {
     static void append(std::string& to, const Key& key) {
         for (const T& element : key) {
             to.push_back('\1');
-            append_key_part(to, element);
+            typed::append_key_part(to, element);
         }
         to.push_back('\0');
     }
@@ -172,7 +172,7 @@ struct KeyPart<std::vector<T, Allocator>> {
             if (more > 1 || !from.ok()) return false;
             if (more == 0) return true;
             T element{};
-            if (!read_key_part(from, element)) return false;
+            if (!typed::read_key_part(from, element)) return false;
             key.push_back(std::move(element));
         }
     }
@@ -181,45 +181,47 @@ struct KeyPart<std::vector<T, Allocator>> {
 // Encodes the fields in order.
 template <class... Members>
 void append_key_members(std::string& to, const Members&... members) {
-    (append_key_part(to, members), ...);
+    (typed::append_key_part(to, members), ...);
 }
 template <class... Members>
 bool read_key_members(coding::Reader& from, Members&... members) {
-    return (read_key_part(from, members) && ...);
+    return (typed::read_key_part(from, members) && ...);
 }
 
 template <PartOfKey... Ts>
 struct KeyPart<std::tuple<Ts...>> {
     static void append(std::string& to, const std::tuple<Ts...>& key) {
-        std::apply([&](const Ts&... members) { append_key_members(to, members...); }, key);
+        std::apply([&](const Ts&... members) { typed::append_key_members(to, members...); }, key);
     }
     static bool read(coding::Reader& from, std::tuple<Ts...>& key)
         requires(ReadableKeyPart<Ts> && ...)
     {
-        return std::apply([&](Ts&... members) { return read_key_members(from, members...); }, key);
+        return std::apply([&](Ts&... members) { return typed::read_key_members(from, members...); }, key);
     }
 };
 
 template <PartOfKey A, PartOfKey B>
 struct KeyPart<std::pair<A, B>> {
-    static void append(std::string& to, const std::pair<A, B>& key) { append_key_members(to, key.first, key.second); }
+    static void append(std::string& to, const std::pair<A, B>& key) {
+        typed::append_key_members(to, key.first, key.second);
+    }
     static bool read(coding::Reader& from, std::pair<A, B>& key)
         requires ReadableKeyPart<A> && ReadableKeyPart<B>
     {
-        return read_key_members(from, key.first, key.second);
+        return typed::read_key_members(from, key.first, key.second);
     }
 };
 
 template <PartOfKey T, std::size_t count>
 struct KeyPart<std::array<T, count>> {
     static void append(std::string& to, const std::array<T, count>& key) {
-        for (const T& element : key) append_key_part(to, element);
+        for (const T& element : key) typed::append_key_part(to, element);
     }
     static bool read(coding::Reader& from, std::array<T, count>& key)
         requires ReadableKeyPart<T>
     {
         for (T& element : key)
-            if (!read_key_part(from, element)) return false;
+            if (!typed::read_key_part(from, element)) return false;
         return true;
     }
 };
@@ -256,11 +258,11 @@ struct KeyPart<T> {
 template <StructOfKeyParts T>
 struct KeyPart<T> {
     static void append(std::string& to, const T& key) {
-        for_each_member(key, [&](const auto& member) { append_key_part(to, member); });
+        typed::for_each_member(key, [&](const auto& member) { typed::append_key_part(to, member); });
     }
     static bool read(coding::Reader& from, T& key) {
         bool good = true;
-        for_each_member(key, [&](auto& member) { good = good && read_key_part(from, member); });
+        typed::for_each_member(key, [&](auto& member) { good = good && typed::read_key_part(from, member); });
         return good;
     }
 };

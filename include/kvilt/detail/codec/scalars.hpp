@@ -89,9 +89,9 @@ constexpr Bits<T> to_sortable(const T& value) noexcept {
         if (magnitude == 0) return sign_bit<T>;
         return (bits & sign_bit<T>) != 0 ? static_cast<Bits<T>>(~bits) : static_cast<Bits<T>>(bits | sign_bit<T>);
     } else if constexpr (sorts_signed<T>()) {
-        return static_cast<Bits<T>>(to_bits(value) ^ sign_bit<T>);
+        return static_cast<Bits<T>>(typed::to_bits(value) ^ sign_bit<T>);
     } else {
-        return to_bits(value);
+        return typed::to_bits(value);
     }
 }
 

@@ -37,7 +37,7 @@ constexpr auto count_of(const T& time) noexcept {
 }
 
 template <Time T>
-using CountOf = decltype(count_of(std::declval<const T&>()));
+using CountOf = decltype(typed::count_of(std::declval<const T&>()));
 
 template <Time T>
 constexpr T from_count(CountOf<T> count) noexcept {

@@ -109,7 +109,7 @@ struct ValuePart<T> {
             to += static_cast<char>('0' + width % 10);
         }
     }
-    static void append(auto& to, T value) { coding::append(to, to_bits(value)); }
+    static void append(auto& to, T value) { coding::append(to, typed::to_bits(value)); }
     static bool read(ValueReader& from, T& value) {
         const auto bits = from.template fixed<Bits<T>>();
         if (is_bool<T> && bits > 1) return false;
@@ -152,7 +152,7 @@ struct ValuePart<T> {
         Count::shape(to);
         to += ')';
     }
-    static void append(auto& to, const T& value) { Count::append(to, count_of(value)); }
+    static void append(auto& to, const T& value) { Count::append(to, typed::count_of(value)); }
     static bool read(ValueReader& from, T& value) {
         CountOf<T> count{};
         const bool good = Count::read(from, count);
@@ -379,11 +379,11 @@ struct ValuePart<T> {
 
 private:
     static void append_members(auto& to, const T& value) {
-        for_each_member(value, [&]<class M>(const M& member) { Part<M>::append(to, member); });
+        typed::for_each_member(value, [&]<class M>(const M& member) { Part<M>::append(to, member); });
     }
     static bool read_members(ValueReader& from, T& value) {
         bool good = true;
-        for_each_member(value, [&]<class M>(M& member) { good = good && Part<M>::read(from, member); });
+        typed::for_each_member(value, [&]<class M>(M& member) { good = good && Part<M>::read(from, member); });
         return good;
     }
 };

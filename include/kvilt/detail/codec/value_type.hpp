@@ -18,7 +18,7 @@ struct SchemaWithDefaults : SchemaText {
     void begin_struct() {
         add_struct();
         const T object{};
-        for_each_member(object, [&]<class M>(const M& member) { Part<M>::append(add_member(), member); });
+        typed::for_each_member(object, [&]<class M>(const M& member) { Part<M>::append(add_member(), member); });
     }
 
     KVILT_DECL void add_struct();

@@ -47,9 +47,9 @@ auto scan_all(const Backend& backend, Range range, ReadAtOf<Backend> at = {}) {
 template <bool all, class Backend>
 auto scan_placed(const Backend& backend, Bytes placed, Range range, ReadAtOf<Backend> at = {}) {
     if constexpr (all)
-        return scan_all(backend, std::move(range), at);
+        return collections::scan_all(backend, std::move(range), at);
     else
-        return shard_cursor(backend, shard_index(backend, placed), std::move(range), at);
+        return collections::shard_cursor(backend, collections::shard_index(backend, placed), std::move(range), at);
 }
 
 // Checks the preconditions of a write. Every object that writes to a collection holds one.

@@ -27,14 +27,14 @@ template <class Backend, class Condition, class Options>
 
 template <class Backend, class Options>
 auto erase_value(Backend& backend, const Definition& current, Bytes key, const Options& options) {
-    return write_fenced(backend, current, key, std::nullopt, Always(), options);
+    return collections::write_fenced(backend, current, key, std::nullopt, Always(), options);
 }
 
 template <class Backend, class Options>
 Result<bool> swap_value(Backend& backend, const Definition& current, Bytes key, std::optional<Bytes> expected,
                         std::optional<Bytes> desired, const Options& options) {
     KVILT_TRY(current.fence.check());
-    return write_fenced(backend, current, key, desired, Equals{expected}, options);
+    return collections::write_fenced(backend, current, key, desired, Equals{expected}, options);
 }
 
 // Reads the row that a write is about to replace. Fails with Errc::conflict if its schema is newer than `current`.
@@ -84,16 +84,16 @@ template <class S, class Options>
         if constexpr (!S::template has<Capability::total_order>)
             if (options.context.empty()) // adds a sibling and replaces nothing
                 return backend.write(key, plain, Always(), options);
-        KVILT_TRY_ASSIGN(row, merge_over_siblings(backend, collection, current, key, plain));
+        KVILT_TRY_ASSIGN(row, collections::merge_over_siblings(backend, collection, current, key, plain));
         return backend.write(key, row, Always(), options);
     } else {
         if constexpr (S::template has<Capability::expires>)
             // A put without a TTL must remove the row's current TTL, so pass an infinite one.
             if (!options.has_deadline()) options.expires_in = std::chrono::microseconds::max();
         for (;;) {
-            KVILT_TRY_ASSIGN(stored, read_replaced(backend, collection, current, key));
+            KVILT_TRY_ASSIGN(stored, collections::read_replaced(backend, collection, current, key));
             KVILT_TRY_ASSIGN(row, current.keep_unknown_fields(std::string(plain), stored));
-            KVILT_TRY_ASSIGN(written, swap_value(backend, current, key, stored, Bytes(row), options));
+            KVILT_TRY_ASSIGN(written, collections::swap_value(backend, current, key, stored, Bytes(row), options));
             if (written) return {};
         }
     }
@@ -110,8 +110,8 @@ typename StoreTraits<S>::WriteResult put_value(BackendOf<S>& backend, const Coll
     const auto row = current.encode(value);
     if constexpr (typed::has_schema<Value>)
         if (!sees_changes || current.has_unknown_fields) [[unlikely]]
-            return put_over<S>(backend, collection, current, key, std::string(Bytes(row)), options);
-    return write_fenced(backend, current, key, Bytes(row), Always(), options);
+            return collections::put_over<S>(backend, collection, current, key, std::string(Bytes(row)), options);
+    return collections::write_fenced(backend, current, key, Bytes(row), Always(), options);
 }
 
 // Optimistic read-modify-write of one row. `change` receives the current value as a std::optional<Value>&, may modify
@@ -121,7 +121,7 @@ template <class Value, class Backend, class Options, class Change>
 Result<bool> change_value(Backend& backend, const Collection& collection, const Definition& current, Bytes key,
                           const Options& options, Change& change) {
     for (;;) {
-        KVILT_TRY_ASSIGN(stored, read_replaced(backend, collection, current, key));
+        KVILT_TRY_ASSIGN(stored, collections::read_replaced(backend, collection, current, key));
         std::optional<Value> value;
         if (stored) {
             KVILT_TRY_ASSIGN(decoded, decode_row<Value>(collection, *stored));
@@ -130,8 +130,8 @@ Result<bool> change_value(Backend& backend, const Collection& collection, const 
         KVILT_TRY_ASSIGN(writes, Result<bool>(change(value)));
         if (!writes) return false;
         KVILT_TRY_ASSIGN(row, value ? current.encode_over(*value, stored) : Result<std::string>());
-        KVILT_TRY_ASSIGN(written, swap_value(backend, current, key, stored,
-                                             value ? std::optional<Bytes>(row) : std::nullopt, options));
+        KVILT_TRY_ASSIGN(written, collections::swap_value(backend, current, key, stored,
+                                                          value ? std::optional<Bytes>(row) : std::nullopt, options));
         if (written) return true;
     }
 }

@@ -38,7 +38,7 @@ Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows
     for (;;) {
         Batch erased;
         {
-            auto scan = shard_cursor(backend, shard, rows);
+            auto scan = collections::shard_cursor(backend, shard, rows);
             while (erased.bytes().size() < batch_bytes && scan.next()) {
                 rows.from = scan.key();
                 erased.add({.key = rows.from, .cell = {.kind = Kind::tombstone}});

@@ -51,7 +51,8 @@ public:
             if (largest == mark_) return {};
             KVILT_ASSERT(largest > mark_); // invariant 1
             current_.reserve_id(key_, *largest);
-            KVILT_TRY_ASSIGN(swapped, swap_value(backend_, current_, key_, mark_, largest, WriteOptions()));
+            KVILT_TRY_ASSIGN(swapped,
+                             collections::swap_value(backend_, current_, key_, mark_, largest, WriteOptions()));
             if (swapped) return {};
         }
     }
@@ -89,8 +90,8 @@ private:
         std::optional<std::string> largest = mark_;
         Range above = prefix(rows_);
         if (mark_) above.from = rows_ + *mark_ + "\xff"; // a row's key continues with the high byte of `placed`, 0
-        for (std::size_t shard = 0; shard < shard_count(backend_); ++shard) {
-            auto rows = shard_cursor(backend_, shard, above);
+        for (std::size_t shard = 0; shard < collections::shard_count(backend_); ++shard) {
+            auto rows = collections::shard_cursor(backend_, shard, above);
             if (rows.prev() && (!largest || id_in(rows.key()) > *largest)) largest = id_in(rows.key());
             KVILT_TRY(rows.status());
         }

@@ -21,7 +21,7 @@ public:
     // `rows` is the key prefix of the table's rows. See scan_placed() for `placed` and `all`.
     IndexCursor(const Backend& backend, Pinned pinned, std::string rows, Bytes placed, Range entries)
         : backend_(&backend), rows_(std::move(rows)), pinned_(std::move(pinned)),
-          entries_(scan_placed<all>(backend, placed, std::move(entries), pinned_.at())) {
+          entries_(collections::scan_placed<all>(backend, placed, std::move(entries), pinned_.at())) {
         static_assert(detail::Cursor<IndexCursor>);
     }
 
@@ -33,7 +33,7 @@ public:
     Result<void> status() const { return status_; }
 
 private:
-    using Entries = decltype(scan_placed<all>(std::declval<const Backend&>(), {}, {}));
+    using Entries = decltype(collections::scan_placed<all>(std::declval<const Backend&>(), {}, {}));
 
     [[gnu::always_inline]] bool load(bool on_entry) {
         if (!on_entry) {
@@ -67,7 +67,7 @@ class ReadAheadIndexCursor : public detail::CursorBase<ReadAheadIndexCursor<Back
 public:
     ReadAheadIndexCursor(const Backend& backend, Pinned pinned, std::string rows, Bytes placed, Range entries)
         : backend_(&backend), rows_(std::move(rows)), pinned_(std::move(pinned)),
-          entries_(scan_placed<all>(backend, placed, std::move(entries), pinned_.at())) {
+          entries_(collections::scan_placed<all>(backend, placed, std::move(entries), pinned_.at())) {
         static_assert(detail::Cursor<ReadAheadIndexCursor>);
     }
 
@@ -77,7 +77,7 @@ public:
 
 private:
     friend detail::CursorBase<ReadAheadIndexCursor>;
-    using Entries = decltype(scan_placed<all>(std::declval<const Backend&>(), {}, {}));
+    using Entries = decltype(collections::scan_placed<all>(std::declval<const Backend&>(), {}, {}));
 
     static constexpr std::size_t rows_min = 16; // start small: the query may need only a few rows
     static constexpr std::size_t rows_max = 128;

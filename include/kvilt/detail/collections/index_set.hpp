@@ -145,10 +145,11 @@ public:
     // Erases all rows and index entries. `S` is the store type.
     template <class S, class Backend>
     Result<void> clear(Backend& backend, const Definition& current, const WriteOptions& options) const {
-        if (!has_entries(current)) return erase_rows<S>(backend, kvilt::prefix(rows()), current.fence, options);
+        if (!has_entries(current))
+            return collections::erase_rows<S>(backend, kvilt::prefix(rows()), current.fence, options);
         if constexpr (InTransaction<Backend>) {
             const auto erase = [](std::optional<Row>& row) { return std::exchange(row, std::nullopt).has_value(); };
-            return visit_keys(backend, rows(), every_row, [&](const std::string& key) -> Result<void> {
+            return collections::visit_keys(backend, rows(), every_row, [&](const std::string& key) -> Result<void> {
                 KVILT_TRY(change_row(backend, current, key, options, true, erase));
                 return {};
             });
@@ -218,8 +219,8 @@ private:
     template <class Backend, class Pinned, class Visitor>
     static Result<void> for_each_entry(const Backend& backend, const std::string& first, const Pinned& pinned,
                                        Visitor visit) {
-        for (std::size_t shard = 0; shard < shard_count(backend); ++shard) {
-            auto pairs = shard_cursor(backend, shard, kvilt::prefix(first), pinned.at());
+        for (std::size_t shard = 0; shard < collections::shard_count(backend); ++shard) {
+            auto pairs = collections::shard_cursor(backend, shard, kvilt::prefix(first), pinned.at());
             while (pairs.next()) KVILT_TRY(visit(pairs.key(), pairs.value()));
             KVILT_TRY(pairs.status());
         }

@@ -31,13 +31,13 @@ auto scan_stored(const BackendOf<S>& backend, const At& at, Range&& rows) {
     static_assert(!ordered_keys || ordered<S>,
                   "kvilt: this store partitions its keys by hash, so its maps do not support scans or queries. Wrap "
                   "the partition policy, as in partition::ScatterGather<partition::Ring<>>.");
-    return scan_all(backend, std::move(rows), at.at());
+    return collections::scan_all(backend, std::move(rows), at.at());
 }
 
 // Returns a cursor over `rows` that strips the map's prefix from keys and upgrades values to the program's type.
 template <class S, class At>
 auto scan_map(const BackendOf<S>& backend, const At& at, const std::shared_ptr<const Collection>& map, Range&& rows) {
-    return RowCursor(UpgradingCursor(scan_stored<S>(backend, at, std::move(rows)), map), map->rows());
+    return RowCursor(UpgradingCursor(collections::scan_stored<S>(backend, at, std::move(rows)), map), map->rows());
 }
 
 // The data source for a Query on a map.
@@ -52,8 +52,10 @@ struct MapSource {
     std::shared_ptr<const Collection> collection;
 
     Result<void> check() const { return backend.check(); }
-    auto scan(Bytes, Range rows, const Range&) const { return scan_map<S>(*backend, at, collection, std::move(rows)); }
-    auto stored_cursor(Bytes, Range rows) const { return scan_stored<S>(*backend, at, std::move(rows)); }
+    auto scan(Bytes, Range rows, const Range&) const {
+        return collections::scan_map<S>(*backend, at, collection, std::move(rows));
+    }
+    auto stored_cursor(Bytes, Range rows) const { return collections::scan_stored<S>(*backend, at, std::move(rows)); }
     std::string stored_key(Bytes cursor_key) const { return collection->rows() + std::string(cursor_key); }
 };
 

@@ -59,10 +59,11 @@ Result<void> visit_entry(const Commit& commit, const Collection& collection, Byt
     KVILT_TRY_ASSIGN(event, event_of(collection, written, commit.records(), commit.is_initial_copy()));
     if (event.type == CatalogueEvent::Type::none) return {};
     if constexpr (std::is_invocable_v<Visitor&, DroppedCollection>)
-        if (event.type == CatalogueEvent::Type::dropped) return call_visitor(visit, DroppedCollection{event.name});
+        if (event.type == CatalogueEvent::Type::dropped)
+            return collections::call_visitor(visit, DroppedCollection{event.name});
     if constexpr (std::is_invocable_v<Visitor&, RenamedCollection>)
         if (event.type == CatalogueEvent::Type::renamed)
-            return call_visitor(visit, RenamedCollection{event.name, event.new_name});
+            return collections::call_visitor(visit, RenamedCollection{event.name, event.new_name});
     return unhandled_event(event);
 }
 
@@ -77,7 +78,7 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
         "accept the expiry time as a third argument, a std::optional<std::chrono::system_clock::time_point>.");
     if (record.kind() == Kind::range_tombstone) {
         if constexpr (std::is_invocable_v<Visitor&, ErasedRows<Key>>)
-            return call_visitor(visit, ErasedRows<Key>(record, rows.prefix, rows.placed_bytes));
+            return collections::call_visitor(visit, ErasedRows<Key>(record, rows.prefix, rows.placed_bytes));
         else
             return failure(Errc::invalid_argument, "visit changes",
                            "a range of rows was erased: pass a visitor that also accepts ErasedRows");
@@ -94,9 +95,10 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
         value.emplace(std::move(decoded));
     }
     if constexpr (takes_expiry)
-        return call_visitor(visit, std::as_const(key), std::move(value), Commit::change_of(record).expires_at);
+        return collections::call_visitor(visit, std::as_const(key), std::move(value),
+                                         Commit::change_of(record).expires_at);
     else if constexpr (takes_row)
-        return call_visitor(visit, std::as_const(key), std::move(value));
+        return collections::call_visitor(visit, std::as_const(key), std::move(value));
     else
         return {}; // keeps the assertion above the only error
 }
@@ -108,9 +110,9 @@ Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visi
     commit.records().for_each([&](const LogRecord& record) {
         if (!result) return;
         if (record.key().starts_with(rows.prefix))
-            result = visit_row<Key, Value, Commit>(record, rows, visit);
+            result = collections::visit_row<Key, Value, Commit>(record, rows, visit);
         else if (record.kind() == Kind::put && record.key().starts_with(entry_key_prefix))
-            result = visit_entry(commit, *rows.collection, record.value(), visit);
+            result = collections::visit_entry(commit, *rows.collection, record.value(), visit);
     });
     return result;
 }

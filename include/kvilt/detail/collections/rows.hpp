@@ -68,7 +68,7 @@ protected:
     template <class Key>
     Answer<std::optional<Value>> read_value(const std::optional<Key>& key) const {
         if (!key) return std::optional<Value>();
-        return read_row<Value>(*backend_, *key, *collection_, at_.at());
+        return collections::read_row<Value>(*backend_, *key, *collection_, at_.at());
     }
 
     template <class Key>
@@ -195,7 +195,7 @@ protected:
         static_assert(S::template has<Capability::ordered_keys>,
                       "kvilt: the keys of this store are unordered, so it cannot find the rows of a single collection. "
                       "Use memtable::Art or remote::Etcd.");
-        auto&& erased = erase_type(*backend_);
+        auto&& erased = collections::erase_type(*backend_);
         return convert_rows(erased, *collection_);
     }
 

@@ -51,12 +51,12 @@ struct TableSource {
         if constexpr (std::is_void_v<Index>)
             return {};
         else
-            return check_index_at<S>(*backend, at, *collection, position);
+            return collections::check_index_at<S>(*backend, at, *collection, position);
     }
 
     // `placed` selects the shard. It is a row key, or a key prefix completed by append_placed_bytes().
     auto stored_cursor(Bytes placed, Range range) const {
-        return scan_placed<all>(*backend, placed, std::move(range), at.at());
+        return collections::scan_placed<all>(*backend, placed, std::move(range), at.at());
     }
     // `whole` is the query's range, of which `range` is the part that remains to be read.
     auto scan(Bytes placed, Range range, [[maybe_unused]] const Range& whole) const {
@@ -72,9 +72,9 @@ struct TableSource {
         if constexpr (std::is_void_v<Index>)
             return UpgradingCursor(stored_cursor(placed, std::move(range)), collection);
         else
-            return UpgradingCursor(
-                scan_index<Index, all>(*backend, at.pin(*backend), collection->rows(), placed, std::move(range)),
-                collection, is_snapshot<S> ? std::nullopt : std::optional(position));
+            return UpgradingCursor(collections::scan_index<Index, all>(*backend, at.pin(*backend), collection->rows(),
+                                                                       placed, std::move(range)),
+                                   collection, is_snapshot<S> ? std::nullopt : std::optional(position));
     }
 
     static std::string stored_key(Bytes cursor_key) { return std::string(cursor_key); }

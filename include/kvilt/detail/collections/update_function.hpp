@@ -59,7 +59,7 @@ auto copying_result(Change& change, std::optional<Value>& written) {
     static_assert(std::copy_constructible<Value>,
                   "kvilt: update_and_get() returns a copy of the value, and this type cannot be copied. Use update().");
     return [&change, &written](std::optional<Value>& value) {
-        const bool writes = run_change(change, value);
+        const bool writes = collections::run_change(change, value);
         written.reset(); // an earlier attempt may have set it
         if (writes && value) written.emplace(*value);
         return writes;

@@ -13,12 +13,12 @@ namespace kvilt::collections {
 template <class Backend, class Select, class Visitor>
 Result<void> visit_keys(Backend& backend, const std::string& first, Select select, Visitor visit) {
     constexpr std::size_t rows_max = 1'000;
-    for (std::size_t shard = 0; shard < shard_count(backend); ++shard) {
+    for (std::size_t shard = 0; shard < collections::shard_count(backend); ++shard) {
         Range rest = prefix(first);
         for (std::size_t seen = rows_max; seen == rows_max;) {
             std::vector<std::string> keys;
             {
-                auto rows = shard_cursor(backend, shard, rest);
+                auto rows = collections::shard_cursor(backend, shard, rest);
                 for (seen = 0; seen < rows_max && rows.next(); ++seen) {
                     rest.from = rows.key();
                     if (select(rows.value())) keys.push_back(rest.from);

@@ -15,7 +15,8 @@ class FunctionRef<R(Args...)> {
 public:
     template <class F>
         requires(!std::is_same_v<F, FunctionRef>)
-    [[gnu::always_inline]] FunctionRef(const F& callable) noexcept : callable_(&callable), call_(&call<F>) {}
+    [[gnu::always_inline]] FunctionRef(const F& callable) noexcept
+        : callable_(__builtin_addressof(callable)), call_(&call<F>) {}
 
     [[gnu::always_inline]] R operator()(Args... args) const { return call_(callable_, static_cast<Args&&>(args)...); }
 

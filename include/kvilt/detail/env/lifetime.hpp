@@ -132,7 +132,7 @@ public:
     [[gnu::noinline]] ~Lease() {
         if (body_ == nullptr) return;
         if (!body_->creator.is_current()) {
-            leak(body_);
+            detail::leak(body_);
             return;
         }
         Lifetime::release(*body_);
@@ -242,7 +242,7 @@ private:
         if (backend_ == nullptr) return;
         if (leaks_in_child && !creator_.is_current()) {
             lifetime_->abandon();
-            leak(std::exchange(backend_, nullptr));
+            detail::leak(std::exchange(backend_, nullptr));
             return;
         }
         end_lifetime();

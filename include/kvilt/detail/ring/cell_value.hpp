@@ -39,7 +39,7 @@ Result<bool> use_value_of([[maybe_unused]] Bytes key, const Cell& cell, Use&& us
         if (is_in_catalogue(key) && C::values(cell) > 1)
             return failure(Errc::siblings, "read",
                            "the catalogue has concurrent versions: call map_names() to merge them");
-    return use_value<C>(cell, use);
+    return cluster::use_value<C>(cell, use);
 }
 
 // Calls use(Bytes) with each concurrent value, or once with their merge if the policy has one.
@@ -66,7 +66,7 @@ RemainingTtl remaining_ttl(const std::optional<Cell>& cell, Deadline now) {
 template <ConflictPolicy C>
 Result<std::optional<std::string>> value_of(const Cell& cell) {
     std::optional<std::string> value;
-    KVILT_TRY(use_value<C>(cell, [&](Bytes bytes) { value.emplace(bytes); }));
+    KVILT_TRY(cluster::use_value<C>(cell, [&](Bytes bytes) { value.emplace(bytes); }));
     return value;
 }
 

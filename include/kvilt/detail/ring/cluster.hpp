@@ -142,7 +142,8 @@ public:
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         const auto use_cell = [key, &use](const std::optional<Cell>& cell, const ReadSummary&) -> Result<bool> {
             if (!cell) return false;
-            return use_value_of<C>(key, *cell, [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
+            return cluster::use_value_of<C>(key, *cell,
+                                            [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
         };
         return read(key, at.level, front(), use_cell);
     }
@@ -158,7 +159,7 @@ public:
             see(summary);
             if (!cell) return;
             context = context_of<C>(key, *cell);
-            for_each_sibling<C>(*cell, use);
+            cluster::for_each_sibling<C>(*cell, use);
         }));
         return context;
     }

@@ -58,7 +58,7 @@ public:
     // Calls use(Bytes) with each value of the current key, and returns its context.
     template <class Use>
     std::string read_siblings(Use&& use) const {
-        for_each_sibling<C>(loaded_cell(), use);
+        cluster::for_each_sibling<C>(loaded_cell(), use);
         return context_of<C>(key(), loaded_cell());
     }
 
@@ -100,7 +100,8 @@ private:
         if (!inside()) return false;
         if constexpr (!C::total_order)
             if (!keeps_siblings_) {
-                if (auto used = use_value_of<C>(key(), loaded_cell(), [this](Bytes value) { value_ = value; }); !used)
+                if (auto used = cluster::use_value_of<C>(key(), loaded_cell(), [this](Bytes value) { value_ = value; });
+                    !used)
                     status_ = std::unexpected(std::move(used).error());
                 return status_.has_value();
             }

@@ -85,13 +85,13 @@ struct StoreKeys {
         if constexpr (S::template has<Capability::replicated>)
             return 1;
         else
-            return shard_count(detail::BackendAccess::backend(store));
+            return collections::shard_count(detail::BackendAccess::backend(store));
     }
     static auto scan(S& store, std::size_t shard, Range range) {
         if constexpr (S::template has<Capability::replicated>)
-            return scan_all(detail::BackendAccess::backend(store), std::move(range));
+            return collections::scan_all(detail::BackendAccess::backend(store), std::move(range));
         else
-            return shard_cursor(detail::BackendAccess::backend(store), shard, std::move(range));
+            return collections::shard_cursor(detail::BackendAccess::backend(store), shard, std::move(range));
     }
 
     // Calls visit(Bytes key) for each key of a range, until it returns Visit::stop.
@@ -126,7 +126,7 @@ Result<void> verify_source([[maybe_unused]] const S& from) {
 // The second verification pass.
 template <class S>
 Result<void> verify_copied(const S& from) {
-    auto verified = verify_source(from);
+    auto verified = collections::verify_source(from);
     if (!verified && verified.error() == Errc::corruption)
         verified.error().subject += "; the new store may have received corrupt values: start over with an empty store";
     return verified;
@@ -151,7 +151,7 @@ Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
         to.add({.key = rows.key(), .cell = {.value = rows.value()}});
     } else if constexpr (Provides<BackendOf<S>, Capability::deadlines>) {
         to.add({.key = rows.key(), .cell = rows.cell()});
-    } else if (!may_have_ttls(detail::BackendAccess::backend(from))) {
+    } else if (!collections::may_have_ttls(detail::BackendAccess::backend(from))) {
         to.add({.key = rows.key(), .cell = {.value = rows.value()}});
     } else {
         KVILT_TRY_ASSIGN(left, detail::BackendAccess::backend(from).ttl(rows.key(), {}));
@@ -170,7 +170,7 @@ Result<void> read_part(S& from, CopyState& state, Batch& records, std::size_t by
             if (records.bytes().size() >= bytes_max) return {};
             state.next.assign(rows.key()).push_back('\0');
             if (rows.key() == copy_state_key) continue; // the source is itself an unfinished copy
-            KVILT_TRY(add_scanned(from, rows, records));
+            KVILT_TRY(collections::add_scanned(from, rows, records));
             state.pairs += !is_catalogue_key(rows.key());
             state.bytes += rows.key().size() + rows.value().size();
         }
@@ -219,7 +219,7 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
         } else {
             KVILT_TRY(detail::view_value(backend, keys[n], {}, [&](Bytes value) { values[n].value = value; }));
             if constexpr (S::template has<Capability::expires>) {
-                if (!may_have_ttls(backend)) continue;
+                if (!collections::may_have_ttls(backend)) continue;
                 KVILT_TRY_ASSIGN(left, backend.ttl(keys[n], {}));
                 if (left)
                     values[n].deadline = DeadlineStamp::read({.stamp = deadline_after(*left).bytes()});

@@ -161,9 +161,9 @@ public:
         if (copied_ != lost || !std::exchange(resumes_, false)) {
             copied_.reset();
             progress_ = {};
-            KVILT_TRY(verify_source(from_));
+            KVILT_TRY(collections::verify_source(from_));
             KVILT_TRY(for_each_chunk(from_, options, [this](auto& keys) { propagate_batch(keys); }));
-            KVILT_TRY(verify_copied(from_));
+            KVILT_TRY(collections::verify_copied(from_));
             // An earlier attempt may have copied keys that the first store no longer has.
             KVILT_TRY(for_each_chunk(to_, options, [this](auto& keys) { erase_absent(keys); }));
             copied_ = lost;
@@ -218,12 +218,12 @@ private:
 
     Result<void> propagate(const std::string& key) {
         const std::vector<std::string> keys{key};
-        KVILT_TRY_ASSIGN(values, read_current(from_, keys));
+        KVILT_TRY_ASSIGN(values, collections::read_current(from_, keys));
         for (;;) {
             Batch batch;
             values[0].add_to(batch, key);
             KVILT_TRY(CopyTarget<To>(to_).write(batch));
-            KVILT_TRY_ASSIGN(now, read_current(from_, keys));
+            KVILT_TRY_ASSIGN(now, collections::read_current(from_, keys));
             if (now[0].equals(values[0])) return {};
             values = std::move(now);
         }
@@ -231,7 +231,7 @@ private:
 
     // The batched form of propagate_or_record().
     void propagate_batch(const std::vector<std::string>& keys) {
-        const auto values = read_current(from_, keys);
+        const auto values = collections::read_current(from_, keys);
         Result<void> written;
         Batch batch;
         for (std::size_t n = 0; values && n < keys.size(); ++n) {
@@ -241,12 +241,12 @@ private:
         progress_.entries += keys.size();
         if (values) written = CopyTarget<To>(to_).write(batch);
         const bool unsure = !written && written.error() == Errc::unknown;
-        const auto now = read_current(from_, keys);
+        const auto now = collections::read_current(from_, keys);
         for (std::size_t n = 0; n < keys.size(); ++n)
             if (!values || !written || !now || !(*now)[n].equals((*values)[n])) propagate_or_record(keys[n], unsure);
     }
     void erase_absent(const std::vector<std::string>& keys) {
-        const auto values = read_current(from_, keys);
+        const auto values = collections::read_current(from_, keys);
         for (std::size_t n = 0; n < keys.size(); ++n)
             if (!values || !(*values)[n].value) propagate_or_record(keys[n]);
     }

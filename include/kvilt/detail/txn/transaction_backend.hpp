@@ -99,7 +99,7 @@ public:
         return writes_.apply(batch);
     }
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
-        KVILT_TRY_ASSIGN(same, all_equal(*this, condition));
+        KVILT_TRY_ASSIGN(same, detail::all_equal(*this, condition));
         if (same) KVILT_TRY(commit(batch, Always(), options));
         return same;
     }

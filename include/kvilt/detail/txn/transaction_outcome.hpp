@@ -122,7 +122,7 @@ Outcome flatten(T returned) {
         if constexpr (std::is_void_v<typename T::value_type>)
             return {};
         else
-            return flatten<Outcome>(*std::move(returned));
+            return detail::flatten<Outcome>(*std::move(returned));
     }
 }
 

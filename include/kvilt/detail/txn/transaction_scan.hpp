@@ -168,7 +168,7 @@ private:
             stored_.emplace(source_.backend->cursor(range_, {&source_.at}, place_.rows));
     }
 
-    void step_stored() { stored_valid_ = step(*stored_, direction_); }
+    void step_stored() { stored_valid_ = detail::step(*stored_, direction_); }
 
     // Seeks within the write set. A forward scan moves to the first key at or after `gap`, and a reverse scan moves to
     // the last key before it. If `gap` is std::nullopt, it stands for the position after the last key.

@@ -42,7 +42,7 @@ void end_transaction(Lease<TransactionState<Backend>>* state) noexcept {
         // The transaction was destroyed by the callback of its own view(), which still needs the state. Close all
         // handles now, and leave the state for the store to release.
         state->unchecked().owner.lifetime()->abandon();
-        return leak(state);
+        return detail::leak(state);
     }
     const HookDeferral deferral;
     delete state;

@@ -112,7 +112,7 @@ private:
         IndexEntry entry{prefix};
         std::size_t placed = 0;
         ((typed::append_key_part(entry.key, parts), placed = placed == 0 ? entry.key.size() : placed), ...);
-        entry.finish(row_key, placed, is_unique, (is_empty(parts) || ...));
+        entry.finish(row_key, placed, is_unique, (collections::is_empty(parts) || ...));
         return entry;
     }
 

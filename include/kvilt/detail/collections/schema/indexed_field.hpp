@@ -16,13 +16,16 @@ namespace kvilt::collections {
 template <class T>
 concept ByteElement = std::same_as<T, char> || std::same_as<T, unsigned char> || std::same_as<T, std::byte>;
 
-// Whether an index has one entry per element of a T. Requiring clear() rules out std::array.
+// Whether an index has one entry per element of a T. Requiring clear() rules out std::array, and traits_type marks a
+// string.
 template <class T>
 concept MultiValued = requires(T& list) {
     typename T::value_type;
     list.begin();
     list.clear();
-} && !requires { typename T::mapped_type; } && !ByteElement<typename T::value_type> && !typed::UserKey<T>;
+} && !requires { typename T::mapped_type; } && !requires {
+    typename T::traits_type;
+} && !ByteElement<typename T::value_type> && !typed::UserKey<T>;
 
 // The type that an index stores for a field of type T, and that its queries take.
 template <class T>

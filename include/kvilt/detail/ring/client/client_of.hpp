@@ -27,6 +27,6 @@ struct RingOfClient<RingClient<Ring>> {
     using type = Ring;
 };
 template <class S>
-using RingOf = typename RingOfClient<decltype(client_of(std::declval<const S&>()))>::type;
+using RingOf = typename RingOfClient<decltype(detail::client_of(std::declval<const S&>()))>::type;
 
 } // namespace kvilt::detail
