@@ -133,6 +133,7 @@ set(unit_groups
     "store=backend|backup|database|engine|expiry|feed|front|monitoring|salvage|shards|transfer"
     "store=codec/alternatives|codec/time|secondary"
     "store=collections/field_types|collections/multi_valued|collections/sequence"
+    "store=collections/atomic_upgrade"
     "ring=allocations/ring_hot_path|transfer/dual_store"
     "collections=txn"
     "env=testing/memory_world")

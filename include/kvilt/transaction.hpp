@@ -152,6 +152,8 @@ public:
     /// unless your function returns an error of its own. The one exception is Errc::exists from Table::put_if_absent()
     /// or Table::update(), which you can handle and still commit.
     ///
+    /// In a migration, `collection` can also be a declaration that was passed to upgrade(); see migration().
+    ///
     /// @throws Exception With Errc::invalid_argument if the collection belongs to a different store, or with
     ///     Errc::closed if the transaction is not open.
     template <class Collection>
@@ -185,6 +187,7 @@ public:
 
 private:
     friend struct detail::BackendAccess;
+    friend struct detail::CollectionAccess;
     friend class Writes<Transaction>;
 
     Result<void> check_usable() const {

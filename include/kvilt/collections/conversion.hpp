@@ -2,7 +2,7 @@
 // docs/guides/schema_migrations.md
 #pragma once
 
-#include <kvilt/detail/collections/schema/rewrite_rows.hpp>
+#include <kvilt/detail/collections/schema/upgrade.hpp>
 
 #include <array>
 #include <memory>
@@ -21,7 +21,7 @@ struct Migration {
     Function function;
 };
 
-/// Creates a schema migration to pass to Map::open() or Table::open().
+/// Creates a schema migration to pass to `open()` or `declare()` of a Map or Table.
 ///
 /// `function` takes a row of the previous type and returns a row of the new type, or a Result that holds one. The two
 /// types may be the same. Stored fields that the parameter type lacks are dropped. Number your migrations
@@ -31,6 +31,12 @@ struct Migration {
 /// `open()` applies each pending migration to every row. The new rows replace the old ones only after every call has
 /// succeeded and all unique indexes have been checked. From then on, programs that lack the migration cannot open the
 /// collection.
+///
+/// To read or write other collections or plain keys, give `function` a second parameter, `Transaction<S>& t`, and call
+/// `t.in()` with an open handle or with a declaration that you pass to the same upgrade(). These writes commit together
+/// with the upgrade. Until then they are kept in memory, and they may total 2 GiB. This form needs a store that
+/// supports upgrade(). As inside transact(), writing to a collection without `t.in()` fails with
+/// Errc::invalid_argument.
 ///
 /// Rings, Redis, DualStore and stores with unordered keys cannot migrate during `open()`. In these stores, `function`
 /// runs each time an old row is read, so it must be deterministic and thread-safe.
@@ -53,19 +59,27 @@ Migration<number, std::nullptr_t> migration() {
 /// @cond
 namespace collections {
 
-// The parameter type of a unary function, without const or reference qualifiers.
+// The type of a function's first parameter, without const or reference qualifiers, and of its second one, if any.
 template <class Function>
-struct ArgumentOf {};
+struct ArgumentOf {
+    using Second = void;
+};
 template <class Returned, class Argument>
 struct ArgumentOf<Returned (*)(Argument)> {
     using type = std::remove_cvref_t<Argument>;
+    using Second = void;
+    using Output = std::remove_cvref_t<Returned>;
 };
-template <class Returned, class Argument>
-struct ArgumentOf<Returned (*)(Argument) noexcept> : ArgumentOf<Returned (*)(Argument)> {};
-template <class Class, class Returned, class Argument>
-struct ArgumentOf<Returned (Class::*)(Argument) const> : ArgumentOf<Returned (*)(Argument)> {};
-template <class Class, class Returned, class Argument>
-struct ArgumentOf<Returned (Class::*)(Argument) const noexcept> : ArgumentOf<Returned (*)(Argument)> {};
+template <class Returned, class Argument, class Other>
+struct ArgumentOf<Returned (*)(Argument, Other)> : ArgumentOf<Returned (*)(Argument)> {
+    using Second = Other;
+};
+template <class Returned, class... Arguments>
+struct ArgumentOf<Returned (*)(Arguments...) noexcept> : ArgumentOf<Returned (*)(Arguments...)> {};
+template <class Class, class Returned, class... Arguments>
+struct ArgumentOf<Returned (Class::*)(Arguments...) const> : ArgumentOf<Returned (*)(Arguments...)> {};
+template <class Class, class Returned, class... Arguments>
+struct ArgumentOf<Returned (Class::*)(Arguments...) const noexcept> : ArgumentOf<Returned (*)(Arguments...)> {};
 template <class Function>
     requires requires { &Function::operator(); }
 struct ArgumentOf<Function> : ArgumentOf<decltype(&Function::operator())> {};
@@ -84,16 +98,44 @@ inline constexpr std::uint32_t migration_number = 0;
 template <std::uint32_t number, class Function>
 inline constexpr std::uint32_t migration_number<Migration<number, Function>> = number;
 
+template <class Function>
+inline constexpr bool takes_transaction = false;
+template <std::uint32_t number, class Function>
+inline constexpr bool takes_transaction<Migration<number, Function>> =
+    !std::is_void_v<typename ArgumentOf<Function>::Second>;
+
+// Whether open() can rewrite the rows of a collection in a store of type S.
+template <class S>
+inline constexpr bool rewrites_rows = CommitsRows<BackendOf<S>> && S::template has<Capability::ordered_keys>;
+template <class S>
+inline constexpr bool upgrades_atomically =
+    rewrites_rows<S> && Provides<BackendOf<S>, Capability::transactions> && !Provides<BackendOf<S>, Capability::remote>;
+
+template <class Second, class Function, class Old>
+auto call_with(const Function& function, Old& old, [[maybe_unused]] void* transaction) {
+    if constexpr (std::is_void_v<Second>)
+        return function(std::move(old));
+    else
+        return function(std::move(old), *static_cast<std::remove_reference_t<Second>*>(transaction));
+}
+
 // Wraps `function` in a Conversion. An unnumbered conversion function must return `Value`, the program's current row
 // type, whereas a numbered migration produces whichever type it declares.
-template <class Value, std::uint32_t number, class Function>
+template <class Value, class S, std::uint32_t number, class Function>
 Conversion conversion_by(Function function) {
     constexpr bool names_its_type = requires { typename ArgumentOf<Function>::type; };
     static_assert(names_its_type, "kvilt: a conversion function must take one parameter of an explicit type and must "
                                   "not be mutable, as in [](const OldLink& old) { return Link{...}; }");
+    using Second = typename ArgumentOf<Function>::Second;
+    static_assert(std::is_void_v<Second> || (number != 0 && std::is_same_v<Second, Transaction<S>&>),
+                  "kvilt: only a kvilt::migration<N>() can have a second parameter, and it must be a "
+                  "kvilt::Transaction<S>&, where S is the type of the store.");
+    static_assert(
+        std::is_void_v<Second> || upgrades_atomically<S>,
+        "kvilt: a migration can take a transaction only in a local store with transactions and ordered keys.");
     if constexpr (names_its_type) {
         using Old = typename ArgumentOf<Function>::type;
-        using Returned = std::remove_cvref_t<std::invoke_result_t<const Function&, Old>>;
+        using Returned = typename ArgumentOf<Function>::Output;
         using New = std::conditional_t<number == 0, Value, typename ValueOf<Returned>::type>;
         static_assert(typed::has_schema<Old> && typed::has_schema<New> && typed::has_schema<Value>,
                       "kvilt: conversion functions work only with built-in types and structs. Strings and types with a "
@@ -101,24 +143,25 @@ Conversion conversion_by(Function function) {
         static_assert(number != 0 || ValueCodec<Old>::schema != ValueCodec<New>::schema,
                       "kvilt: the old and new value types have the same fields, so old rows could not be told from new "
                       "ones. Pass the function as kvilt::migration<1>(function).");
-        return {number, typed::describe_value_type<Old>(), typed::shape_of<New>(),
-                [function = std::move(function)](Bytes stored) -> Result<std::string> {
-                    KVILT_TRY_ASSIGN(decoded, ValueCodec<Old>::decode(stored));
-                    KVILT_TRY_ASSIGN(value, Result<New>(function(std::move(decoded))));
-                    return std::string(Bytes(ValueBytes<New>(value)));
-                }};
+        auto convert = [function = std::move(function)](Bytes stored, void* transaction) -> Result<std::string> {
+            KVILT_TRY_ASSIGN(decoded, ValueCodec<Old>::decode(stored));
+            KVILT_TRY_ASSIGN(value, Result<New>(collections::call_with<Second>(function, decoded, transaction)));
+            return std::string(Bytes(ValueBytes<New>(value)));
+        };
+        return {number, typed::describe_value_type<Old>(), typed::shape_of<New>(), std::move(convert),
+                !std::is_void_v<Second>};
     }
 }
 
-template <class Value, class Function>
+template <class Value, class S, class Function>
 void add_function(Declaration& program, const Function& function) {
     constexpr std::uint32_t number = migration_number<Function>;
     program.migration = number;
     if constexpr (number == 0) {
-        program.conversions.push_back(collections::conversion_by<Value, 0>(function));
+        program.conversions.push_back(collections::conversion_by<Value, S, 0>(function));
         program.assign_stages = assign_stages;
     } else if constexpr (!std::is_null_pointer_v<decltype(function.function)>) {
-        program.conversions.push_back(collections::conversion_by<Value, number>(function.function));
+        program.conversions.push_back(collections::conversion_by<Value, S, number>(function.function));
     }
 }
 
@@ -132,32 +175,50 @@ consteval bool are_in_order() {
 
 struct NoIndexes {};
 
-// Opens the collection that `program` declares. The caller must already have filled in its name, kind, key and indexes.
-// `Indexes` is an IndexSet or NoIndexes.
-template <class Value, class Indexes, class S, class... Functions>
-Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&& program, bool creates,
-                                                          const Functions&... functions) {
+// Adds the functions, and the steps that they and the indexes can require. `Indexes` is an IndexSet or NoIndexes.
+// `erased` may be null unless `may_upgrade` is set.
+template <class Value, class Indexes, bool may_upgrade, class S, class... Functions>
+void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, const Functions&... functions) {
     static_assert(
         are_in_order<Functions...>(),
         "kvilt: pass migrations with consecutive numbers, in order, and do not mix them with unnumbered functions.");
-    using Backend = BackendOf<S>;
-    KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
-    Backend& backend = detail::BackendAccess::backend(store);
-    typed::Part<Value>::shape(program.type);
-    program.maintains_indexes = CommitsRows<Backend>;
+    BackendOf<S>& backend = detail::BackendAccess::backend(store);
+    Declaration& program = opening.program;
+    program.maintains_indexes = CommitsRows<BackendOf<S>>;
     constexpr Capabilities shared{Capability::remote, Capability::fences};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
-    (collections::add_function<Value>(program, functions), ...);
-    constexpr bool may_upgrade = sizeof...(Functions) != 0 || !std::is_same_v<Indexes, NoIndexes>;
-    if constexpr (may_upgrade && CommitsRows<Backend> && S::template has<Capability::ordered_keys>) {
-        auto&& erased = erase_type(backend);
-        RowWork work{.backend = &erased, .build = build_rows<>, .erase = erase_number<>};
+    (collections::add_function<Value, S>(program, functions), ...);
+    RowWork& work = opening.work;
+    work.backend = erased;
+    work.store = &backend;
+    if constexpr (may_upgrade) {
+        work.upgrade = run_upgrade<>;
+        work.erase = erase_number<>;
         if constexpr (!std::is_same_v<Indexes, NoIndexes>) work.entries_of = Indexes::entries_of_encoded;
         if constexpr (sizeof...(Functions) != 0) work.move_staged = move_staged_rows<>;
-        return open_declared(catalogue, std::move(program), work, creates);
-    } else {
-        return open_declared(catalogue, std::move(program), {}, creates);
+        if constexpr ((takes_transaction<Functions> || ...)) work.begin = UpgradeTransactionOf<S>::begin;
+    } else if constexpr (rewrites_rows<S> && Provides<BackendOf<S>, Capability::type_erased>) {
+        work.backend = &backend.any(); // needs no adapter, so reclaiming an interrupted upgrade costs little code
+        work.erase = erase_number<>;
     }
+}
+
+// Opens the collection that `program` declares. The caller must already have filled in its name, kind, key, type and
+// indexes.
+template <class Value, class Indexes, class S, class... Functions>
+Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&& program, bool creates,
+                                                          const Functions&... functions) {
+    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
+    Opening opening{std::move(program), creates};
+    if constexpr (rewrites_rows<S> && (sizeof...(Functions) != 0 || !std::is_same_v<Indexes, NoIndexes>)) {
+        auto&& erased = collections::erase_type(detail::BackendAccess::backend(store));
+        collections::complete_opening<Value, Indexes, true>(opening, store, &erased, functions...);
+        KVILT_TRY(open_declared(catalogue, {&opening, 1}));
+    } else {
+        collections::complete_opening<Value, Indexes, false>(opening, store, nullptr, functions...);
+        KVILT_TRY(open_declared(catalogue, {&opening, 1}));
+    }
+    return std::move(opening.opened);
 }
 
 } // namespace collections

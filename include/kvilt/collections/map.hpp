@@ -4,6 +4,7 @@
 
 #include <kvilt/collections/conversion.hpp>
 #include <kvilt/collections/query.hpp>
+#include <kvilt/collections/upgrade.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/codec/schema_text.hpp>
 #include <kvilt/detail/collections/erase_query.hpp>
@@ -121,6 +122,14 @@ public:
     [[nodiscard]] static Result<Map<Key, Value, Store>> open_existing(Store& store, std::string_view name,
                                                                       const Functions&... functions) {
         return open_or_create(store, name, false, functions...);
+    }
+
+    /// Returns a declaration of the map called `name`, for upgrade() to open together with other collections.
+    ///
+    /// The arguments are the same as for open(), and are copied. The call does not access any store.
+    template <class... Functions>
+    [[nodiscard]] static Declared<Map, Functions...> declare(std::string_view name, const Functions&... functions) {
+        return Declared<Map, Functions...>(name, functions...);
     }
 
     /// Produces a readable compile-time error when a map is converted to a map with a different store type.
@@ -481,6 +490,11 @@ private:
     friend class Map;
     friend class BatchWriter<Map>;
     friend struct detail::CollectionAccess;
+    template <class, class...>
+    friend class Declared;
+
+    using Stored = Value;
+    using Entries = collections::NoIndexes;
 
     Map(std::in_place_t, Rows&& rows) : Rows(std::move(rows)) {}
 
@@ -489,12 +503,24 @@ private:
         return {std::in_place, std::move(rows)};
     }
 
+    // The return type is deduced, so that the assertions are the first errors that the compiler reports.
+    template <class Store>
+    static auto check_store_type() {
+        static_cast<void>(collections::CanHoldCollections<Store>());
+    }
+
+    static Result<collections::Declaration> describe(std::string_view name) {
+        collections::Declaration program(name, "map");
+        typed::append_key_shape<Key>(program.key);
+        typed::Part<Value>::shape(program.type);
+        return program;
+    }
+
     template <class Store, class... Functions>
     static Result<Map<Key, Value, Store>> open_or_create(Store& store, std::string_view name, bool creates,
                                                          const Functions&... functions) {
-        static_cast<void>(collections::CanHoldCollections<Store>());
-        collections::Declaration program(name, "map");
-        typed::append_key_shape<Key>(program.key);
+        check_store_type<Store>();
+        KVILT_TRY_ASSIGN(program, describe(name));
         KVILT_TRY_ASSIGN(opened, collections::open_collection<Value, collections::NoIndexes>(store, std::move(program),
                                                                                              creates, functions...));
         return rebind<Store>({detail::BackendAccess::ref(store), std::move(opened)});

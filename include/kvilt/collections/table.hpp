@@ -4,6 +4,7 @@
 
 #include <kvilt/collections/conversion.hpp>
 #include <kvilt/collections/query.hpp>
+#include <kvilt/collections/upgrade.hpp>
 #include <kvilt/detail/collections/erase_query.hpp>
 #include <kvilt/detail/collections/row_changes.hpp>
 #include <kvilt/detail/collections/rows.hpp>
@@ -124,6 +125,14 @@ public:
     [[nodiscard]] static Result<TableOf<Store>> open_existing(Store& store, std::string_view name,
                                                               const Functions&... functions) {
         return open_or_create(store, name, false, functions...);
+    }
+
+    /// Returns a declaration of the table called `name`, for upgrade() to open together with other collections.
+    ///
+    /// The arguments are the same as for open(), and are copied. The call does not access any store.
+    template <class... Functions>
+    [[nodiscard]] static Declared<Table, Functions...> declare(std::string_view name, const Functions&... functions) {
+        return Declared<Table, Functions...>(name, functions...);
     }
 
     /// Converts between a table type that omits its store type and one that names Database explicitly.
@@ -598,6 +607,11 @@ private:
     friend class Table;
     friend class BatchWriter<Table>;
     friend struct detail::CollectionAccess;
+    template <class, class...>
+    friend class Declared;
+
+    using Stored = Row;
+    using Entries = std::conditional_t<indexed, IndexSet, collections::NoIndexes>;
 
     Table(std::in_place_t, Rows&& rows) : Rows(std::move(rows)) {}
 
@@ -608,9 +622,9 @@ private:
         return {std::in_place, std::move(rows)};
     }
 
-    template <class Store, class... Functions>
-    static Result<TableOf<Store>> open_or_create(Store& store, std::string_view name, bool creates,
-                                                 const Functions&... functions) {
+    // The return type is deduced, so that these assertions are the first errors that the compiler reports.
+    template <class Store>
+    static auto check_store_type() {
         static_assert(!indexed || Store::template has<Capability::ordered_keys>,
                       "kvilt: secondary indexes need ordered keys, and this store is unordered. Use memtable::Art or "
                       "remote::Etcd.");
@@ -627,8 +641,19 @@ private:
                               Store::template has<Capability::ordered_keys>),
             "kvilt: AutoIncrement needs ordered keys and multi-key commits, and this store lacks one of them. "
             "Use random ids instead, or a store that supports indexes.");
-        using Entries = std::conditional_t<indexed, IndexSet, collections::NoIndexes>;
+    }
+
+    static Result<collections::Declaration> describe(std::string_view name) {
         KVILT_TRY_ASSIGN(program, Indexes::template declare<Row, Key>(name));
+        typed::Part<Row>::shape(program.type);
+        return program;
+    }
+
+    template <class Store, class... Functions>
+    static Result<TableOf<Store>> open_or_create(Store& store, std::string_view name, bool creates,
+                                                 const Functions&... functions) {
+        check_store_type<Store>();
+        KVILT_TRY_ASSIGN(program, describe(name));
         KVILT_TRY_ASSIGN(opened,
                          collections::open_collection<Row, Entries>(store, std::move(program), creates, functions...));
         return rebind<Store>({detail::BackendAccess::ref(store), std::move(opened)});

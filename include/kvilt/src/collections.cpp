@@ -15,6 +15,7 @@
 #include <kvilt/detail/collections/schema/open.ipp>
 #include <kvilt/detail/collections/schema/rename_and_drop.ipp>
 #include <kvilt/detail/collections/schema/rewrite_rows.ipp>
+#include <kvilt/detail/collections/schema/upgrade.ipp>
 #include <kvilt/detail/collections/unique_violation.ipp>
 
 namespace kvilt::collections {
@@ -23,8 +24,8 @@ template std::vector<IndexEntry> only_entry<>(IndexEntry&&);
 template void sort_entries<>(std::vector<IndexEntry>&);
 template struct EntryChanges<>;
 
-template Result<void> build_rows<>(const RowWork&, const Definition&, const Declaration&);
-template Result<void> move_staged_rows<>(const RowWork&, const Definition&);
+template Result<void> run_upgrade<>(const Catalogue&, std::span<Opener>);
+template Result<void> move_staged_rows<>(const RowWork&, const Definition&, bool);
 template Result<void> erase_number<>(const RowWork&, std::uint64_t);
 template Result<std::uint64_t> convert_rows<>(detail::AnyBackend&, const Collection&);
 template Result<void> rename_entry<>(const Catalogue&, detail::AnyBackend&, std::string_view, std::string_view,

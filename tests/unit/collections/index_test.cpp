@@ -124,6 +124,7 @@ TEST_CASE("a row gets its unique index entry while another thread writes and era
     collections::Declaration declaration("orders", "table");
     declaration.key = listed.key;
     declaration.indexes = listed.indexes;
+    typed::Part<Order>::shape(declaration.type);
     const auto table =
         collections::open_collection<Order, collections::NoIndexes>(store, std::move(declaration), false).value();
     const collections::IndexSet<Order, false, Unique> indexes(*table);

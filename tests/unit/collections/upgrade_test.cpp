@@ -391,7 +391,7 @@ TEST_CASE("a write prepared before a definition change is not committed unchange
     }
 }
 
-TEST_CASE("a table opened while its store was read-only writes nothing that the catalogue lacks") {
+TEST_CASE("a table opened while its store was read-only records its type before its first write") {
     MemoryWorld world;
     auto store = SharedTree::open("store", {}, world.environment()).value();
     Users<User, Index<&User::name>>::open(store, "users").value();
@@ -402,8 +402,8 @@ TEST_CASE("a table opened while its store was read-only writes nothing that the 
     world.clear_faults();
     store.resume().value();
     plain.put({1, "ann"}).value();
-    CHECK(!noted.put({2, "bob"}));
-    CHECK(Users<User, Index<&User::name>>::open(store, "users").value().verify().value() == 1);
+    noted.put({2, "bob"}).value();
+    CHECK(Users<User, Index<&User::name>>::open(store, "users").value().verify().value() == 2);
 }
 
 TEST_CASE("a subscriber reads rows of retired types or gets a gap error") {

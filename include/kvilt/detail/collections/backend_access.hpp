@@ -63,7 +63,8 @@ public:
         if constexpr (on_disk<S> || S::template has<Capability::type_erased>) KVILT_TRY(creator_.check_is_current());
         return detail::RunningTransaction::check_none(
             detail::identity_of(*backend), "write",
-            "write through the callback's transaction argument, as in t.in(map).put(key, value)");
+            "write through the callback's transaction argument, as in t.in(map).put(key, value); a migration "
+            "gets one by taking a kvilt::Transaction<Store>& as its second parameter");
     }
 
 private:

@@ -124,7 +124,7 @@ Result<bool> change_value(Backend& backend, const Collection& collection, const 
         KVILT_TRY_ASSIGN(stored, collections::read_replaced(backend, collection, current, key));
         std::optional<Value> value;
         if (stored) {
-            KVILT_TRY_ASSIGN(decoded, decode_row<Value>(collection, *stored));
+            KVILT_TRY_ASSIGN(decoded, decode_row<Value>(collection, key, *stored));
             value.emplace(std::move(decoded));
         }
         KVILT_TRY_ASSIGN(writes, Result<bool>(change(value)));

@@ -50,7 +50,7 @@ class SchemaHistory;
 //   5. A write preserves the fields and maintains the indexes that the program does not declare. If it cannot, it fails
 //      with Errc::incompatible.
 //
-// Index builds and migrations are explained at Opener in schema/open.ipp, and index maintenance in index_set.hpp.
+// Index builds and migrations are explained at Upgrade in schema/upgrade.ipp, and index maintenance in index_set.hpp.
 
 // Keeps a collection registered as in use until the last copy is destroyed.
 using CollectionUse = std::shared_ptr<const void>;
@@ -92,6 +92,8 @@ struct Definition {
     CollectionUse use{};
     mutable std::atomic<std::uint64_t> reserved_id{0}; // caches the result of CatalogueCopy::reserve()
 
+    std::optional<Catalogue> catalogue{}; // set while a published migration has rows left to move
+
     KVILT_DECL static std::shared_ptr<Definition> of(const Catalogue& catalogue, const StoredEntry& stored,
                                                      std::shared_ptr<const SchemaHistory> schemas, CollectionUse user);
 
@@ -102,6 +104,15 @@ struct Definition {
     // Must be called before the id sequence under `key` is raised to `id`, so that the id is not reused after a
     // salvage.
     KVILT_DECL void reserve_id(Bytes key, Bytes id) const;
+
+    // Whether there is a staging area, and this row is from before its migration.
+    KVILT_DECL bool predates_migration(Bytes stored) const noexcept;
+
+    // Returns the staged row that `stored` stands for, if there is one. `row_key` excludes the collection's prefix.
+    KVILT_DECL Result<std::optional<std::string>> staged_form(Bytes row_key, Bytes stored) const;
+
+    // Converts a row to the program's type. `key` is empty if the row is a past version or cannot have a staged form.
+    KVILT_DECL Result<std::string> upgrade(Bytes key, Bytes stored) const;
 
     // Encodes a value as a row of the program's schema.
     template <class Value>
@@ -152,6 +163,10 @@ public:
     const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // one per index
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
 
+    // Marks a new object as the draft of an unpublished upgrade, which never rereads the catalogue. With a
+    // `restriction`, writes and index queries fail with that error.
+    KVILT_DECL void make_draft(std::optional<Error> restriction);
+
     // ---- reading
 
     // Whether ValueCodec can decode this row directly, without an upgrade.
@@ -165,7 +180,7 @@ public:
     // If the row's schema is unknown, reloads the definition, because another program may have just recorded it.
     KVILT_DECL Result<void> recognize(Bytes stored) const;
 
-    [[gnu::cold]] KVILT_DECL Result<std::string> upgrade(Bytes stored) const;
+    [[gnu::cold]] KVILT_DECL Result<std::string> upgrade(Bytes key, Bytes stored) const;
 
     // Fails with Errc::incompatible if the program's index at `position` has been dropped or disabled. Call this after
     // the query has taken its snapshot.
@@ -209,6 +224,9 @@ public:
 private:
     KVILT_DECL Result<void> check_index(const CatalogueEntry& entry, std::size_t position) const;
 
+    // Makes the change to the entry that open() could not make in a full or read-only store. Returns whether to reload.
+    KVILT_DECL Result<bool> finish_open(const Definition& current) const;
+
     // Fills in `next`, and returns an error if the program may not write. Keeps the previous history if the program
     // cannot read all rows.
     KVILT_DECL Result<void> complete(Definition& next, bool needs_history) const;
@@ -221,6 +239,7 @@ private:
     std::vector<CatalogueIndex> indexes_{};
     std::vector<std::string> index_prefixes_{};
     bool tagged_;
+    bool is_draft_ = false;
     bool unrecorded_ = false; // open() could not record the program's schema
     // The tag of rows that can be decoded without an upgrade. If the program has migrations, it matches no tag.
     std::uint64_t plain_tag_ = ~std::uint64_t{0};
@@ -228,7 +247,7 @@ private:
     std::uint64_t opened_generation_ = 0;
     mutable std::atomic<const Definition*> current_{nullptr};
     mutable std::mutex mutex_{};
-    mutable std::vector<std::shared_ptr<const Definition>> definitions_{}; // other threads may still use old ones
+    mutable std::vector<std::shared_ptr<Definition>> definitions_{}; // other threads may still use old ones
 };
 
 // The error for a put whose key is out of range for the map's key type, which `shape` describes.
@@ -241,10 +260,10 @@ private:
 [[gnu::cold]] KVILT_DECL void throw_other_store(const char* scope);
 
 template <class Value>
-Result<Value> decode_row(const Collection& collection, Bytes stored) {
+Result<Value> decode_row(const Collection& collection, Bytes key, Bytes stored) {
     if (collection.is_plain(stored)) [[likely]]
         return decode_value<Value>(stored);
-    KVILT_TRY_ASSIGN(upgraded, collection.upgrade(stored));
+    KVILT_TRY_ASSIGN(upgraded, collection.upgrade(key, stored));
     return decode_value<Value>(upgraded);
 }
 
@@ -269,9 +288,9 @@ public:
     }
 
     // Completes the row once the backend's read has returned.
-    [[gnu::always_inline]] void finish() {
+    [[gnu::always_inline]] void finish(Bytes key) {
         if (is_deferred_) [[unlikely]]
-            decode_deferred();
+            decode_deferred(key);
         if (!status_) detail::set_error(row_, status_.error());
     }
 
@@ -282,7 +301,7 @@ private:
         deferred_ = stored;
         is_deferred_ = true;
     }
-    [[gnu::noinline]] void decode_deferred() { accept(decode_row<Value>(collection_, deferred_)); }
+    [[gnu::noinline]] void decode_deferred(Bytes key) { accept(decode_row<Value>(collection_, key, deferred_)); }
 
     void accept(Result<Value>&& decoded) {
         if (decoded)
@@ -305,7 +324,7 @@ Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const C
     Answer<std::optional<Value>> row; // the only object returned, so that the value is never moved
     RowDecoder<Value> decoder(collection, row);
     if (auto present = detail::view_value(backend, key, at, decoder))
-        decoder.finish();
+        decoder.finish(key);
     else
         detail::set_error(row, present.error());
     return row;

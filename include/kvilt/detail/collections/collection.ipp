@@ -87,6 +87,7 @@ KVILT_DECL std::shared_ptr<Definition> Definition::of(const Catalogue& catalogue
     made->set_history(std::move(schemas));
     made->in_use = catalogue.in_use();
     made->use = std::move(user);
+    if (stored.entry.staging != 0 && stored.entry.upgrader.empty()) made->catalogue = catalogue;
     made->fence.key = stored.key;
     made->fence.value = stored.bytes;
     made->fence.newest = &made->in_use->observe(stored.entry.number, stored.entry.generation);
@@ -110,6 +111,21 @@ KVILT_DECL void Definition::reserve_id(Bytes key, Bytes id) const {
     reserved_id.store(bound, std::memory_order_release);
 }
 
+KVILT_DECL bool Definition::predates_migration(Bytes stored) const noexcept {
+    return entry.staging != 0 && history->is_before(stored, entry.stage());
+}
+
+KVILT_DECL Result<std::optional<std::string>> Definition::staged_form(Bytes row_key, Bytes stored) const {
+    if (!catalogue || !predates_migration(stored)) return std::optional<std::string>();
+    return catalogue->read_staged_row(row_prefix(entry.staging).append(row_key));
+}
+
+KVILT_DECL Result<std::string> Definition::upgrade(Bytes key, Bytes stored) const {
+    if (!catalogue || key.empty()) return history->upgrade(stored);
+    KVILT_TRY_ASSIGN(staged, staged_form(key.substr(rows_of(entry).size()), stored));
+    return history->upgrade(staged ? Bytes(*staged) : stored);
+}
+
 KVILT_DECL Result<std::string> Definition::merge(Bytes replaced, std::string row) const {
     return history->merge(replaced, std::move(row));
 }
@@ -131,6 +147,11 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
     install(stored, std::move(history));
 }
 
+KVILT_DECL void Collection::make_draft(std::optional<Error> restriction) {
+    is_draft_ = true;
+    if (restriction) definitions_.back()->write_error = std::move(restriction);
+}
+
 KVILT_DECL bool Collection::knows(Bytes stored) const noexcept {
     return !tagged_ || definition().history->knows(stored);
 }
@@ -142,12 +163,13 @@ KVILT_DECL Result<void> Collection::recognize(Bytes stored) const {
     return {};
 }
 
-KVILT_DECL Result<std::string> Collection::upgrade(Bytes stored) const {
+KVILT_DECL Result<std::string> Collection::upgrade(Bytes key, Bytes stored) const {
     KVILT_TRY(recognize(stored));
-    return definition().history->upgrade(stored);
+    return definition().upgrade(key, stored);
 }
 
 KVILT_DECL Result<void> Collection::check_index(std::size_t position) const {
+    if (is_draft_) KVILT_TRY(writable());
     if (program_->is_shared || !definition().fence.holds()) KVILT_TRY(reload());
     return check_index(definition().entry, position);
 }
@@ -166,6 +188,10 @@ KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, Kind ki
 
 KVILT_DECL Result<const Definition*> Collection::reload() const {
     const Definition& known = definition();
+    if (is_draft_) {
+        KVILT_TRY(known.fence.check());
+        return &known;
+    }
     const std::uint64_t newest = known.fence.newest->load();
     KVILT_TRY_ASSIGN(stored, catalogue_.find_again(known.entry));
     if (known.fence.holds() && stored.key == known.fence.key && stored.bytes == known.fence.value) return &known;
@@ -175,9 +201,30 @@ KVILT_DECL Result<const Definition*> Collection::reload() const {
 }
 
 KVILT_DECL Result<const Definition*> Collection::writable() const {
-    KVILT_TRY_ASSIGN(fresh, reload());
-    if (fresh->write_error) return std::unexpected(*fresh->write_error);
-    return fresh;
+    for (;;) {
+        KVILT_TRY_ASSIGN(fresh, reload());
+        if (!fresh->write_error) return fresh;
+        KVILT_TRY_ASSIGN(has_changed, finish_open(*fresh));
+        if (!has_changed) return std::unexpected(*fresh->write_error);
+    }
+}
+
+// In a local store, an upgrade with another signature cannot be running while this handle exists.
+KVILT_DECL Result<bool> Collection::finish_open(const Definition& current) const {
+    CatalogueEntry entry = current.entry;
+    if (is_draft_ || entry.kind != program_->kind || entry.key != program_->key) return false;
+    if (!program_->is_shared && entry.upgrader != program_->signature()) entry.cancel_upgrade();
+    if (unrecorded_ && entry.upgrader.empty()) {
+        auto declared = declare(entry, *program_);
+        if (!declared || declared->stage() != entry.stage() || !SchemaHistory::open(*declared, program_)) return false;
+        entry = std::move(*declared);
+    }
+    if (entry == current.entry) return false;
+    KVILT_TRY_ASSIGN(is_replica, catalogue_.is_replica());
+    if (is_replica) return false;
+    StoredEntry stored = current.stored();
+    KVILT_TRY(catalogue_.replace(stored, std::move(entry)));
+    return true;
 }
 
 KVILT_DECL Result<void> Collection::check_index(const CatalogueEntry& entry, std::size_t position) const {
@@ -197,7 +244,8 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
         KVILT_TRY_ASSIGN(history, SchemaHistory::open(declared, program_));
         next.set_history(std::move(history));
     }
-    if (entry.staging != 0)
+    const bool is_leftover = !program_->is_shared && entry.generation == opened_generation_; // see finish_open()
+    if (!entry.upgrader.empty() && (entry.staging != 0 || is_leftover))
         return failure(Errc::locked, "write",
                        "a migration is in progress: try again later, or reopen the collection to resume the migration");
     if (declared != entry)

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/collections/query.hpp>
+#include <kvilt/detail/collections/change_rows.hpp>
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
 
@@ -36,37 +37,52 @@ public:
     // Erases from a map.
     template <class Query>
     Result<void> erase(const Query& query, const WriteOptions& options) const {
-        return erase_selected<false>(query, options, [&](const Range&, Bytes key, Bytes, const WriteOptions& each) {
-            return collection_.write(
-                [&](const Definition& current) { return erase_value(backend_, current, key, each); });
-        });
+        const auto erase_some = [&](const Definition& current, const Range&, const std::vector<std::string>& keys,
+                                    const WriteOptions& each) {
+            const auto add = [](Bytes key, const detail::StoredValue&, Batch& batch) {
+                batch.add({.key = key, .cell = {.kind = Kind::tombstone}});
+                return Result<void>();
+            };
+            return collections::change_rows(backend_, current, keys, add, [&](const std::string& key) {
+                return erase_value(backend_, current, key, each);
+            });
+        };
+        const auto row_key = [](Bytes key, Bytes) { return Result<std::string>(key); };
+        return erase_selected<false>(query, options, row_key, erase_some);
     }
 
     // Erases from a table. key_of(row) returns a row's key.
     template <class Query, class IndexSet, class KeyOf>
     Result<void> erase(const Query& query, const WriteOptions& options, const IndexSet& indexes, KeyOf key_of) const {
         using Row = typename IndexSet::RowType;
-        const auto erase_one = [&](const Range& selected, Bytes, Bytes value,
-                                   const WriteOptions& each) -> Result<void> {
-            KVILT_TRY_ASSIGN(found, decode_value<Row>(value));
-            const std::string key = key_of(found);
-            const auto erase = [&](std::optional<Row>& row) {
-                const bool erases = row && indexes.leads_to(selected, *row, key);
-                if (erases) row.reset();
-                return erases;
+        const auto erase_some = [&](const Definition& current, const Range& selected,
+                                    const std::vector<std::string>& keys, const WriteOptions& each) {
+            const auto add = [&](Bytes key, const detail::StoredValue& row, Batch& batch) {
+                return indexes.add_erase(batch, current, selected, key, row.value);
             };
-            KVILT_TRY(collection_.write([&](const Definition& current) {
-                return indexes.change_row(backend_, current, key, each, true, erase);
-            }));
-            return {};
+            return collections::change_rows(backend_, current, keys, add, [&](const std::string& key) -> Result<void> {
+                const auto erase = [&](std::optional<Row>& row) {
+                    const bool erases = row && indexes.leads_to(selected, *row, key);
+                    if (erases) row.reset();
+                    return erases;
+                };
+                KVILT_TRY(indexes.change_row(backend_, current, key, each, true, erase));
+                return {};
+            });
         };
-        return erase_selected < IndexSet::count != 0 > (query, options, erase_one);
+        const auto row_key = [&](Bytes, Bytes value) -> Result<std::string> {
+            KVILT_TRY_ASSIGN(found, decode_value<Row>(value));
+            return key_of(found);
+        };
+        return erase_selected<(IndexSet::count != 0)>(query, options, row_key, erase_some);
     }
 
 private:
-    // Writes a single range tombstone if possible. Otherwise calls erase_one(selected, key, value, options) per entry.
-    template <bool indexed, class Query, class EraseOne>
-    Result<void> erase_selected(const Query& query, const WriteOptions& options, EraseOne erase_one) const {
+    // Writes a single range tombstone if possible. Otherwise calls erase_some(definition, selected, keys, options) with
+    // chunks of the keys that row_key(key, value) returns for the query's entries.
+    template <bool indexed, class Query, class RowKeyOf, class EraseSome>
+    Result<void> erase_selected(const Query& query, const WriteOptions& options, RowKeyOf row_key,
+                                EraseSome erase_some) const {
         // Reject a query on a snapshot, because a range tombstone would also erase entries written after the snapshot.
         if constexpr (is_snapshot<typename decltype(query.source_)::Store>)
             return failure(Errc::invalid_argument, "erase",
@@ -90,8 +106,10 @@ private:
                            "the shards of this store are unordered, so the query cannot have a limit");
         else
             return sync_once(backend_, options, [&](const WriteOptions& each) {
-                return visit(query, selected,
-                             [&](Bytes key, Bytes value) { return erase_one(selected, key, value, each); });
+                return visit(query, selected, row_key, [&](const std::vector<std::string>& keys) {
+                    return collection_.write(
+                        [&](const Definition& current) { return erase_some(current, selected, keys, each); });
+                });
             });
     }
 
@@ -112,26 +130,30 @@ private:
             return erase_range_of_shard(backend_, shard_index(backend_, query.placed_key()), selected, fence, options);
     }
 
-    // Calls visit(key, value) for each entry. Entries are read in chunks and the cursor is closed before visiting them,
-    // because an open cursor would delay the reclamation of erased data.
-    template <class Query, class Visitor>
-    static Result<void> visit(const Query& query, Range rest, Visitor visit) {
+    // Calls visit(row keys) for each chunk of entries. The cursor is closed before the call, because an open cursor
+    // would delay the reclamation of erased data.
+    template <class Query, class RowKeyOf, class Visitor>
+    static Result<void> visit(const Query& query, Range rest, RowKeyOf row_key, Visitor visit) {
         constexpr std::size_t part = 1'000;
-        std::vector<std::pair<std::string, std::string>> entries;
-        for (std::size_t left = query.rows_max_; left != 0; left -= entries.size()) {
-            entries.clear();
+        std::vector<std::string> keys;
+        for (std::size_t left = query.rows_max_; left != 0; left -= keys.size()) {
+            keys.clear();
+            std::string last;
             {
                 auto some = query.cursor(rest, std::min(left, part));
-                while (detail::step(some, query.direction()))
-                    entries.emplace_back(query.source_.stored_key(some.key()), some.value());
+                while (detail::step(some, query.direction())) {
+                    last = query.source_.stored_key(some.key());
+                    KVILT_TRY_ASSIGN(key, row_key(last, some.value()));
+                    keys.push_back(std::move(key));
+                }
                 KVILT_TRY(some.status());
             }
-            for (const auto& [key, value] : entries) KVILT_TRY(visit(key, value));
-            if (entries.size() < part) return {};
+            if (!keys.empty()) KVILT_TRY(visit(keys));
+            if (keys.size() < part) return {};
             if (query.reverse_)
-                rest.to = entries.back().first;
+                rest.to = last;
             else
-                rest.from = entries.back().first + '\0'; // the smallest key after the last one
+                rest.from = last + '\0'; // the smallest key after the last one
         }
         return {};
     }

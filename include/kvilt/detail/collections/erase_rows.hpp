@@ -28,12 +28,6 @@ Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Ran
 // Erases rows in batches. Each scan resumes at the last key, so it does not have to skip the earlier tombstones.
 template <class Backend>
 Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows) {
-    if constexpr (Provides<Backend, Capability::range_erase>)
-        if (detail::actual_capabilities(backend).has({Capability::remote, Capability::range_erase})) {
-            Batch range;
-            add_range_tombstone(range, rows);
-            return backend.erase_ranges(range, {});
-        }
     constexpr std::size_t batch_bytes = 256_KiB;
     for (;;) {
         Batch erased;
@@ -48,6 +42,21 @@ Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows
         if (erased.empty()) return {};
         KVILT_TRY(backend.commit(erased, Always(), {}));
     }
+}
+
+// Erases a bounded range that no collection uses any more, with a range tombstone if possible. A store's first range
+// tombstone changes its manifest, which a full disk may not allow.
+template <class Backend>
+Result<void> erase_unused(Backend& backend, const Range& keys) {
+    if (detail::actual_capabilities(backend).has(Capability::range_erase)) {
+        Batch range;
+        add_range_tombstone(range, keys);
+        Result<void> erased = backend.erase_ranges(range, {});
+        if (erased || erased.error() != Errc::full) return erased;
+    }
+    for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
+        KVILT_TRY(erase_rows_of_shard(backend, shard, keys));
+    return {};
 }
 
 // Erases a bounded range of rows from every shard of a store of type S.

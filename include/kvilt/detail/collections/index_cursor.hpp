@@ -32,6 +32,13 @@ public:
     Bytes value() const noexcept { return row_; }
     Result<void> status() const { return status_; }
 
+    using IndexTag = void;
+    std::string row_key() const {
+        std::string key = rows_;
+        Index::append_row_key(key, entries_.key(), entries_.value());
+        return key;
+    }
+
 private:
     using Entries = decltype(collections::scan_placed<all>(std::declval<const Backend&>(), {}, {}));
 
@@ -75,6 +82,9 @@ public:
     Bytes value() const noexcept { return *found_[at_].row; }
     Result<void> status() const { return status_; }
 
+    using IndexTag = void;
+    std::string row_key() const { return keys_[at_]; }
+
 private:
     friend detail::CursorBase<ReadAheadIndexCursor>;
     using Entries = decltype(collections::scan_placed<all>(std::declval<const Backend&>(), {}, {}));
@@ -108,15 +118,15 @@ private:
     Result<void> read(detail::Direction direction) {
         found_.clear();
         at_ = 0;
-        std::vector<std::string> keys;
-        while (keys.size() < ahead_ && detail::step(entries_, direction)) {
-            keys.push_back(rows_);
-            if (!Index::append_row_key(keys.back(), entries_.key(), entries_.value())) keys.back() = rows_;
+        keys_.clear();
+        while (keys_.size() < ahead_ && detail::step(entries_, direction)) {
+            keys_.push_back(rows_);
+            if (!Index::append_row_key(keys_.back(), entries_.key(), entries_.value())) keys_.back() = rows_;
             found_.push_back({std::string(entries_.key()), std::nullopt});
         }
         KVILT_TRY(entries_.status());
         ahead_ = std::min(2 * ahead_, rows_max);
-        const std::vector<Bytes> wanted(keys.begin(), keys.end());
+        const std::vector<Bytes> wanted(keys_.begin(), keys_.end());
         return backend_->read_many(wanted, pinned_.at(),
                                    [this](std::size_t n, const Record& row) { found_[n].row = row.cell.value; });
     }
@@ -127,6 +137,7 @@ private:
     Entries entries_;
     std::size_t ahead_ = rows_min;
     std::vector<Found> found_{};
+    std::vector<std::string> keys_{}; // of the rows in found_
     std::size_t at_ = 0;
     Result<void> status_{};
 };

@@ -108,6 +108,9 @@ void EntryChanges<Unused>::add(const CatalogueIndex& index, const std::vector<In
 template <class Unused>
 Result<void> EntryChanges<Unused>::add_unknown(const Definition& table, std::optional<Bytes> before,
                                                std::optional<Bytes> after, Bytes row_key) {
+    if (table.unknown_indexes.empty()) return {};
+    KVILT_TRY_ASSIGN(staged, table.staged_form(row_key, before.value_or(Bytes())));
+    if (staged) before = *staged;
     for (const UnknownIndex& unknown : table.unknown_indexes) {
         KVILT_TRY_ASSIGN(old_entries, unknown_entries_of(table, unknown, before, row_key));
         KVILT_TRY_ASSIGN(new_entries, unknown_entries_of(table, unknown, after, row_key));

@@ -78,7 +78,7 @@ public:
             const auto stored = present ? std::optional<Bytes>(commit.stored()) : std::nullopt;
             std::optional<Row> row;
             if (present) {
-                KVILT_TRY_ASSIGN(decoded, decode_row<Row>(*table_, *stored));
+                KVILT_TRY_ASSIGN(decoded, decode_row<Row>(*table_, key, *stored));
                 row.emplace(std::move(decoded));
             }
             const Entries before = entries_of(row, key);
@@ -163,6 +163,21 @@ public:
         }
     }
 
+    // Adds the erasure of a stored row and its entries, if a query over `selected` returns it. No index may be
+    // `building`, and the caller must have brought the sequence up to date.
+    Result<void> add_erase(Batch& batch, const Definition& current, const Range& selected, Bytes key,
+                           Bytes stored) const {
+        KVILT_TRY_ASSIGN(row, decode_row<Row>(*table_, key, stored));
+        if (!selected.contains(key) && !leads_to(selected, row, key)) return {};
+        EntryChanges<> unknown;
+        KVILT_TRY(unknown.add_unknown(current, stored, std::nullopt, key.substr(rows().size())));
+        const auto erase = [&](Bytes one) { batch.add({.key = one, .cell = {.kind = Kind::tombstone}}); };
+        erase(key);
+        for (const IndexEntry& entry : entries_of_row(row, key)) erase(entry.key);
+        for (const auto& one : unknown.list) erase(one.before.key);
+        return {};
+    }
+
     // Whether a query over `selected`, a range of row keys or index keys, would return this row.
     bool leads_to(const Range& selected, const Row& row, Bytes key) const {
         const auto entries = entries_of_row(row, key);
@@ -179,7 +194,7 @@ public:
         std::uint64_t expected = 0;
         const auto check_row = [&](Bytes key, Bytes value) -> Result<void> {
             ++row_count;
-            KVILT_TRY_ASSIGN(row, decode_row<Row>(*table_, value));
+            KVILT_TRY_ASSIGN(row, decode_row<Row>(*table_, key, value));
             if (key != key_of(row)) return disagreement("a row is stored under the wrong key");
             for (const IndexEntry& entry : entries_of_row(row, key)) {
                 ++expected;

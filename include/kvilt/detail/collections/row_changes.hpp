@@ -38,6 +38,8 @@ struct CatalogueEvent {
 KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes written, const Batch& commit,
                                            bool is_initial_copy);
 
+KVILT_DECL bool is_dropped(const Collection& collection);
+
 // The error for a visitor that has no overload for `event`.
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> unhandled_event(const CatalogueEvent& event);
 
@@ -79,6 +81,8 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
     if (record.kind() == Kind::range_tombstone) {
         if constexpr (std::is_invocable_v<Visitor&, ErasedRows<Key>>)
             return collections::call_visitor(visit, ErasedRows<Key>(record, rows.prefix, rows.placed_bytes));
+        else if (std::is_invocable_v<Visitor&, DroppedCollection> && is_dropped(*rows.collection))
+            return {}; // the visitor learns of the drop, which covers these rows
         else
             return failure(Errc::invalid_argument, "visit changes",
                            "a range of rows was erased: pass a visitor that also accepts ErasedRows");
@@ -91,7 +95,7 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
         if (!rows.collection->knows(record.value())) // possible because kvilt 0.6.0 discarded old schemas
             return failure(Errc::gap, "visit changes",
                            "the catalogue no longer lists this row's type: copy the store again");
-        KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*rows.collection, record.value()));
+        KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*rows.collection, {}, record.value()));
         value.emplace(std::move(decoded));
     }
     if constexpr (takes_expiry)

@@ -73,6 +73,11 @@ KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes w
     return CatalogueEvent();
 }
 
+KVILT_DECL bool is_dropped(const Collection& collection) {
+    const Result<StoredEntry> own = collection.catalogue().find_again(collection.definition().entry);
+    return !own && own.error() == Errc::not_found;
+}
+
 KVILT_DECL std::unexpected<Error> unhandled_event(const CatalogueEvent& event) {
     const bool dropped = event.type == CatalogueEvent::Type::dropped;
     return failure(Errc::gap, "visit changes",

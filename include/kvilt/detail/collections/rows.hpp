@@ -100,12 +100,12 @@ protected:
         std::vector<std::pair<std::size_t, std::string>>
             found; // decoded later: a migration function may call the store
         KVILT_TRY(detail::read_many(*backend_, wanted, at_.at(), [&](std::size_t n, const Record& record) {
-            found.emplace_back(positions[n], record.cell.value);
+            found.emplace_back(n, record.cell.value);
         }));
         std::vector<std::optional<Value>> values(count);
-        for (const auto& [position, stored] : found) {
-            KVILT_TRY_ASSIGN(value, decode_row<Value>(*collection_, stored));
-            values[position].emplace(std::move(value));
+        for (const auto& [n, stored] : found) {
+            KVILT_TRY_ASSIGN(value, decode_row<Value>(*collection_, wanted[n], stored));
+            values[positions[n]].emplace(std::move(value));
         }
         return values;
     }

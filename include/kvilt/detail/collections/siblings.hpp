@@ -29,7 +29,7 @@ Result<Fetched<Value>> fetch_row(const Collection& collection, Read read) {
     KVILT_TRY_ASSIGN(context, Result<std::string>(read([&](Bytes one) { siblings.emplace_back(one); })));
     Fetched<Value> fetched{.context = std::move(context)};
     for (const std::string& one : siblings) {
-        KVILT_TRY_ASSIGN(value, decode_row<Value>(collection, one));
+        KVILT_TRY_ASSIGN(value, decode_row<Value>(collection, {}, one));
         fetched.values.push_back(std::move(value));
     }
     return fetched;

@@ -11,6 +11,10 @@
 
 namespace kvilt::collections {
 
+// A cursor whose keys are not those of its rows, which it returns from row_key() instead.
+template <class Cursor>
+concept ScansIndex = requires { typename Cursor::IndexTag; };
+
 // A detail::Cursor that returns every value as if it had been written with the program's current type.
 template <class Cursor>
 class UpgradingCursor {
@@ -47,11 +51,19 @@ private:
     }
 
     [[gnu::noinline]] bool upgrade() {
-        auto upgraded = collection_->upgrade(cursor_.value());
+        const bool is_moving = collection_->definition().entry.staging != 0;
+        auto upgraded = collection_->upgrade(is_moving ? row_key() : std::string(), cursor_.value());
         if (!upgraded) return fail(std::move(upgraded).error());
         upgraded_ = std::move(*upgraded);
         is_upgraded_ = true;
         return true;
+    }
+
+    std::string row_key() const {
+        if constexpr (ScansIndex<Cursor>)
+            return cursor_.row_key();
+        else
+            return std::string(cursor_.key());
     }
 
     bool fail(Error error) {

@@ -1,4 +1,4 @@
-// Iterates over row keys, for callers that change each row in a separate commit.
+// Iterates over row keys, for callers that change the rows in many commits.
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
@@ -8,10 +8,10 @@
 
 namespace kvilt::collections {
 
-// Calls visit(key) for each key with the prefix `first` whose value satisfies select(). The cursor is closed while
-// visit() runs, because an open cursor would delay the reclamation of overwritten data.
+// Calls visit(keys) with chunks of the keys that have the prefix `first` and whose value satisfies select(). The cursor
+// is closed while visit() runs, because an open cursor would delay the reclamation of overwritten data.
 template <class Backend, class Select, class Visitor>
-Result<void> visit_keys(Backend& backend, const std::string& first, Select select, Visitor visit) {
+Result<void> visit_chunks(Backend& backend, const std::string& first, Select select, Visitor visit) {
     constexpr std::size_t rows_max = 1'000;
     for (std::size_t shard = 0; shard < collections::shard_count(backend); ++shard) {
         Range rest = prefix(first);
@@ -26,10 +26,19 @@ Result<void> visit_keys(Backend& backend, const std::string& first, Select selec
                 KVILT_TRY(rows.status());
             }
             rest.from.push_back('\0');
-            for (const std::string& key : keys) KVILT_TRY(visit(key));
+            KVILT_TRY(visit(keys));
         }
     }
     return {};
+}
+
+// Like visit_chunks(), but calls visit(key) for each key.
+template <class Backend, class Select, class Visitor>
+Result<void> visit_keys(Backend& backend, const std::string& first, Select select, Visitor visit) {
+    return collections::visit_chunks(backend, first, select, [&](const std::vector<std::string>& keys) -> Result<void> {
+        for (const std::string& key : keys) KVILT_TRY(visit(key));
+        return {};
+    });
 }
 inline constexpr auto every_row = [](Bytes) { return true; };
 

@@ -21,6 +21,11 @@ struct CollectionAccess {
         return collection.rebind(collection.in_transaction(transaction, store, first_error));
     }
 
+    template <class Transaction>
+    static void* upgrade_of(const Transaction& transaction) noexcept {
+        return transaction.state_->upgrade;
+    }
+
     template <class C, class BackendRef, class Guard>
     static auto in_snapshot(const C& collection, const BackendRef& backend, const Guard& guard) {
         static_assert(IsCollection<C>, "kvilt: the argument of in() must be a kvilt::Map or a kvilt::Table.");

@@ -33,6 +33,7 @@ struct TransactionState {
     Backend backend;
     BackendOwner<Backend> owner{backend}; // destroyed before `backend`, which releases scans and snapshots
     std::optional<Error> error{};         // the first failed write
+    void* upgrade = nullptr;              // the collections::Drafts, if this is the transaction of an upgrade
 };
 
 // Destroys the state of an explicit transaction.

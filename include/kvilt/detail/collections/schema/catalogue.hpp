@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/database/erased_backend.hpp>
 
 #include <functional>
@@ -59,6 +60,14 @@ public:
     // store, the entry is durable when the call returns.
     KVILT_DECL Result<bool> replace(StoredEntry& stored, CatalogueEntry next) const;
 
+    // Like replace(), but for several entries, which `commit` must write atomically if its condition holds.
+    struct Replacement {
+        const StoredEntry* stored;
+        CatalogueEntry next;
+    };
+    KVILT_DECL Result<bool> replace_all(std::span<Replacement> changes,
+                                        detail::FunctionRef<Result<bool>(const Batch&, const AllEqual&)> commit) const;
+
     // Must be called before writing to the key of `stored`. Imports the legacy catalogue, if there is one, and adds the
     // name to the root if it is new. Returns false if the caller must find() the entry again.
     KVILT_DECL Result<bool> prepare(const StoredEntry& stored) const;
@@ -94,6 +103,11 @@ public:
 
     // Fails with Errc::corruption if `vacant` may be the name of a collection whose entry salvage could not recover.
     KVILT_DECL Result<void> check_not_lost(const CatalogueEntry& vacant) const;
+
+    // Orders all earlier writes before all later ones, for crashes and for checkpoints: see settle_shards().
+    Result<void> settle() const { return calls_.settle(backend_); }
+
+    Result<Value> read_staged_row(Bytes key) const { return calls_.read(backend_, key); }
 
 private:
     struct Calls {
@@ -201,8 +215,9 @@ template <class S>
 Result<Catalogue> catalogue_of(S& store) {
     KVILT_TRY(detail::BackendAccess::check(store));
     auto& backend = detail::BackendAccess::backend(store);
-    KVILT_TRY(detail::RunningTransaction::check_none(detail::identity_of(backend), "use collections",
-                                                     "open, list, rename and drop maps and tables outside transact()"));
+    KVILT_TRY(detail::RunningTransaction::check_none(
+        detail::identity_of(backend), "use collections",
+        "open, list, rename and drop maps and tables outside transact() and migrations"));
     return Catalogue::of<S>(backend);
 }
 

@@ -148,6 +148,31 @@ KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry n
     return true;
 }
 
+KVILT_DECL Result<bool>
+Catalogue::replace_all(std::span<Replacement> changes,
+                       detail::FunctionRef<Result<bool>(const Batch&, const AllEqual&)> commit) const {
+    Batch entries;
+    std::vector<ExpectedValue> expected;
+    for (auto& [stored, next] : changes) {
+        if (stored->entry.kind.empty()) KVILT_TRY(check_not_lost(stored->entry));
+        KVILT_TRY_ASSIGN(ready, prepare(*stored));
+        if (!ready) return false;
+        next.generation = next_generation(stored->entry.generation, next.number);
+        expected.push_back({stored->key, stored->bytes});
+        entries.add({.key = stored->key, .cell = {.value = ValueBytes<CatalogueEntry>(next)}});
+    }
+    KVILT_TRY(settle());
+    KVILT_TRY_ASSIGN(replaced, commit(entries, AllEqual{expected}));
+    if (!replaced) return false;
+    for (const Replacement& one : changes) in_use_->observe(one.next.number, one.next.generation);
+    KVILT_TRY(make_durable());
+    for (const auto& [stored, next] : changes) {
+        if (!stored->bytes && !stored->entry.kind.empty()) KVILT_TRY(retire_ring_entry(next.name));
+        protect(StoredEntry{next, stored->key, std::string(ValueBytes<CatalogueEntry>{next})});
+    }
+    return true;
+}
+
 KVILT_DECL Result<bool> Catalogue::prepare(const StoredEntry& stored) const {
     if (stored.bytes && stored.key != map_catalogue_key) return true;
     KVILT_TRY_ASSIGN(imported, import_legacy_list());

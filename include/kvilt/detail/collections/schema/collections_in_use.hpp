@@ -42,7 +42,12 @@ public:
     KVILT_DECL Result<std::shared_ptr<const void>> add(std::uint64_t number, const std::string& signature,
                                                        bool exclusive);
 
-    KVILT_DECL bool is_used(std::uint64_t number);
+    // Returns the number of uses.
+    KVILT_DECL std::size_t count(std::uint64_t number);
+
+    // Held by the thread that upgrades a collection of a local store, or cleans up after an upgrade. It is recursive
+    // because an event hook or a conversion function may open the collection too.
+    KVILT_DECL std::recursive_mutex& upgrade_mutex(std::uint64_t number);
 
     // Stands in for compare-and-set, which a ring lacks. This works because all of a ring's nodes are in one process.
     auto& ring_mutex() noexcept { return ring_mutex_; }
@@ -57,6 +62,7 @@ private:
     struct State {
         std::atomic<std::uint64_t> generation{0};
         std::vector<std::weak_ptr<const Use>> uses{};
+        std::recursive_mutex upgrading{};
     };
 
     std::mutex mutex_{};

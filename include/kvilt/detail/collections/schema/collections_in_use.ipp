@@ -38,11 +38,16 @@ KVILT_DECL Result<std::shared_ptr<const void>> CollectionsInUse::add(std::uint64
     return added;
 }
 
-KVILT_DECL bool CollectionsInUse::is_used(std::uint64_t number) {
+KVILT_DECL std::recursive_mutex& CollectionsInUse::upgrade_mutex(std::uint64_t number) {
     const std::lock_guard lock(mutex_);
-    for (const auto& use : collections_[number].uses)
-        if (!use.expired()) return true;
-    return false;
+    return collections_[number].upgrading;
+}
+
+KVILT_DECL std::size_t CollectionsInUse::count(std::uint64_t number) {
+    const std::lock_guard lock(mutex_);
+    std::size_t live = 0;
+    for (const auto& use : collections_[number].uses) live += !use.expired();
+    return live;
 }
 
 inline constinit std::mutex creating_collections_in_use;

@@ -17,7 +17,9 @@ struct Conversion {
     std::uint32_t number = 0; // the migration number, or 0 for an unnumbered conversion
     typed::SchemaWithDefaults from;
     std::string to;
-    std::function<Result<std::string>(Bytes value)> convert; // input and output are encoded by ValueCodec
+    // Input and output are encoded by ValueCodec. `transaction` points to a Transaction if the function takes one.
+    std::function<Result<std::string>(Bytes value, void* transaction)> convert;
+    bool takes_transaction = false;
 };
 
 // A collection as one program declares it to open(). The special member functions are out of line, so that a

@@ -1,20 +1,24 @@
-// Opens a collection: creates it, records a compatible change, or runs an upgrade.
+// Opens collections: creates them, records compatible changes, or runs an upgrade.
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
 #include <kvilt/detail/collections/collection.hpp>
 
 #include <memory>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 namespace kvilt::collections {
 
+class Drafts;
 struct IndexEntry;
+class Opener;
+class UpgradeTransaction;
 
-// The upgrade steps that visit rows, implemented in rewrite_rows.hpp. A step is null if the store does not support it,
-// or if the program can never need it and so should not pay for its code.
+// The upgrade steps that visit rows, implemented in upgrade.hpp and rewrite_rows.hpp. A step is null if the store does
+// not support it, or if the program can never need it and so should not pay for its code.
 struct RowWork {
     // Sets entries[n] to the row's entries in the program's index n, whose key prefix is prefixes[n]. `row` is encoded
     // by ValueCodec, and `row_key` excludes the table prefix.
@@ -23,10 +27,26 @@ struct RowWork {
 
     detail::AnyBackend* backend = nullptr;
     EntriesOf entries_of = nullptr;
-    Result<void> (*build)(const RowWork&, const Definition&, const Declaration&) = nullptr;
-    Result<void> (*move_staged)(const RowWork&, const Definition&) = nullptr;
+    Result<void> (*upgrade)(const Catalogue&, std::span<Opener>) = nullptr;
+    Result<void> (*move_staged)(const RowWork&, const Definition&, bool is_alone) = nullptr;
     Result<void> (*erase)(const RowWork&, std::uint64_t number) = nullptr;
+    // Set if a migration takes a transaction. `store` is the store's own backend. The caller owns the result.
+    UpgradeTransaction* (*begin)(void* store, Drafts&) = nullptr;
+    void* store = nullptr;
 };
+
+// The arguments and the result of open_declared() for one collection.
+struct Opening {
+    Declaration program;
+    bool creates = true; // otherwise, a missing collection is Errc::not_found
+    RowWork work{};
+    std::shared_ptr<const Collection> opened{};
+};
+
+// Converts a row during an upgrade. A numbered migration runs under the rules of a transact() callback, so it cannot
+// write to a collection of `store` in a way that would outlast a failed upgrade.
+KVILT_DECL Result<std::string> migrate_row(const void* store, const Definition& table, const Declaration& program,
+                                           Bytes stored, void* transaction);
 
 // Erases the keys of dropped collections and indexes, and of cancelled upgrades. Numbers are never reused, so this may
 // run at any time and more than once.
@@ -36,10 +56,9 @@ KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry st
 // that need the conversion and those that do not.
 KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program);
 
-// Opens the collection that `program` declares. Fails with Errc::not_found if it is missing and `creates` is false.
+// Opens the collections, and changes either all of them or none. Several collections need RowWork::upgrade.
 // It must not be marked cold: g++ would then optimize for size all of the caller's code that follows Map::open().
-KVILT_DECL Result<std::shared_ptr<const Collection>> open_declared(const Catalogue& catalogue, Declaration&& program,
-                                                                   const RowWork& work, bool creates);
+KVILT_DECL Result<void> open_declared(const Catalogue& catalogue, std::span<Opening> openings);
 
 } // namespace kvilt::collections
 

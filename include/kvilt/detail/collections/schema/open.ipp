@@ -1,11 +1,11 @@
-// Opens a collection, building indexes and running migrations as needed.
+// Compares collections with their declarations, cleans up after earlier upgrades, and starts a new one if needed.
 // docs/decisions/0049-schema-changes.md
 #pragma once
 
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/open.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
-#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/assert.hpp>
 
 #include <algorithm>
 
@@ -18,6 +18,15 @@ KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry st
     clean.garbage.clear();
     KVILT_TRY(catalogue.replace(stored, std::move(clean)));
     return {};
+}
+
+KVILT_DECL Result<std::string> migrate_row(const void* store, const Definition& table, const Declaration& program,
+                                           Bytes stored, void* transaction) {
+    if (!table.is_tagged) return std::string(stored);
+    if (program.migration == 0) return table.history->upgrade(stored);
+    const detail::HookDeferral deferral;
+    const detail::RunningTransaction running(store);
+    return table.history->upgrade(stored, transaction);
 }
 
 // Returns true if rows of the schema at `position` still need one of the unnumbered `functions`, and false if they have
@@ -93,7 +102,7 @@ inline bool replaces(const CatalogueIndex& own, const CatalogueIndex& stored) {
     return found;
 }
 
-// Step 3 of an upgrade: see Opener.
+// Step 3 of an upgrade: see Upgrade.
 inline void publish_upgrade(CatalogueEntry& entry, const Declaration& program) {
     entry.upgrader.clear();
     const CatalogueEntry before = entry;
@@ -117,51 +126,74 @@ inline const char* codec_advice(std::string_view message) noexcept {
     return message.contains("user()") ? "; if you have only named an existing codec, set its `schema` to \"\"" : "";
 }
 
-// Migrations and index builds
-//
-// An upgrade adds indexes, applies migrations, or both. It has four steps. Steps 1 and 3, and the end of step 4, are
-// each a single write to the catalogue entry.
-//
-//   1. Begin. Record an `upgrader`, add the new indexes as `building`, and assign a `staging` number if there are
-//      migrations.
-//   2. Build. Read each row, write its migrated form to the staging area, and add it to the new indexes.
-//   3. Publish. Record the new schema, mark the indexes as readable, and drop any indexes that they replace.
-//   4. Move. Replace each original row with its staged form.
-//
-// Invariants:
-//   1. Until step 3, no row changes and no schema is recorded. An error, or an open() by a different program, cancels
-//      the upgrade and leaves no trace. After a crash, the same program resumes it.
-//   2. Every commit in steps 2 and 4 is fenced. If the entry has changed, the opener rereads it and starts over.
-//   3. Concurrent writers maintain `building` indexes. While a staging area exists, their writes fail.
-//   4. A migrated row is staged in the same commit as its index entries and is later moved atomically, so rows and
-//      indexes agree even if the migration function is not deterministic.
-//   5. A replica receives both rows and index entries from its source, so it never starts, resumes or cancels an
-//      upgrade itself.
+// One collection in a call of open_declared(). Upgrade, in upgrade.ipp, explains the steps and their invariants.
 class Opener {
 public:
-    Opener(Catalogue catalogue, Declaration program, const RowWork& work)
-        : catalogue_(std::move(catalogue)), program_(std::make_shared<const Declaration>(std::move(program))),
-          signature_(program_->signature()), work_(work) {}
+    Opener(Catalogue catalogue, Opening& opening)
+        : catalogue_(std::move(catalogue)), program_(std::make_shared<const Declaration>(std::move(opening.program))),
+          signature_(program_->signature()), work_(opening.work), creates_(opening.creates) {}
 
-    [[gnu::cold]] Result<std::shared_ptr<const Collection>> open(bool creates) {
-        KVILT_TRY(check_computed_keys());
-        constexpr int steps_max = 10'000; // each step makes progress, unless programs keep cancelling each other
-        for (int steps = 0; steps < steps_max; ++steps) {
-            const std::uint64_t number = stored_.entry.number;
-            const std::uint64_t newest = catalogue_.in_use()->observe(number, 0).load();
-            KVILT_TRY_ASSIGN(stored, catalogue_.find(program_->name));
-            if (stored.entry.number == number) stored.newest = newest;
-            stored_ = std::move(stored);
-            KVILT_TRY_ASSIGN(done, stored_.entry.kind.empty() ? create(creates) : step());
-            if (done) return std::make_shared<const Collection>(catalogue_, program_, stored_, history_, use_);
+    // Each round validates all collections, and then makes one change.
+    [[gnu::cold]] static Result<void> open_all(std::span<Opener> all) {
+        for (const Opener& one : all) KVILT_TRY(one.check_declaration(all));
+        // Each round makes progress, unless programs keep cancelling each other.
+        for (std::size_t rounds = 0; rounds < 10'000 * all.size(); ++rounds) {
+            for (Opener& one : all) KVILT_TRY(one.load());
+            if (lock(all)) continue;
+            const Result<bool> done = advance(all);
+            if (done == false) continue;
+            if (done) return {};
+            for (Opener& one : all)
+                if (!one.load() || !one.opens_despite(done.error())) return std::unexpected(done.error());
+            return {};
         }
-        return named({Errc::locked, 0, "", "other programs keep changing its definition: try again later"});
+        return all.front().named({Errc::locked, 0, "", "other programs keep changing its definition: try again later"});
+    }
+
+    std::shared_ptr<const Collection> collection() const {
+        KVILT_ASSERT(exists() && has_indexes_ && use_ != nullptr);
+        return std::make_shared<const Collection>(catalogue_, program_, stored_, history_, use_);
     }
 
 private:
+    template <class Backend>
+    friend class Upgrade;
+
+    bool exists() const noexcept { return !stored_.entry.kind.empty(); }
+    bool must_build() const noexcept { return migrates_ || !has_indexes_; }
+
+    // Whether a migration that has yet to run takes a transaction.
+    bool needs_transaction() const noexcept {
+        for (const Conversion& function : program_->conversions)
+            for (const CatalogueSchema& schema : target_.schemas)
+                if (migrates_ && function.takes_transaction && schema.state != SchemaState::retired &&
+                    schema.migration < function.number)
+                    return true;
+        return false;
+    }
+
+    // Whether the collection can be used although the store refuses the remaining work. If the entry has to change
+    // before the program may write, Collection::writable() tries again.
+    bool opens_despite(const Error& error) const noexcept {
+        if (!exists() || !has_indexes_ || (error != Errc::full && error != Errc::read_only)) return false;
+        if (!migrates_ && target_.stage() == stored_.entry.stage()) return true;
+        return error == Errc::read_only && !has_begun_ && !needs_transaction(); // rows are migrated as they are read
+    }
+
     const char* operation() const noexcept { return program_->kind == "map" ? "open map" : "open table"; }
     std::unexpected<Error> named(const Error& error) const {
         return failure(error.code, operation(), program_->name + ": " + error.subject + codec_advice(error.subject));
+    }
+
+    Result<void> check_declaration(std::span<const Opener> all) const {
+        for (const Opener& other : all)
+            if (&other != this && other.program_->name == program_->name)
+                return named({Errc::invalid_argument, 0, "", "it is declared twice: pass each collection once"});
+        if (work_.begin != nullptr && program_->is_shared)
+            return named({Errc::incompatible, 0, "",
+                          "a migration cannot take a transaction in a remote store: write to the other collections "
+                          "before or after open()"});
+        return check_computed_keys();
     }
 
     // The catalogue knows a function only by its name and version, so two such indexes would mix their entries.
@@ -194,39 +226,72 @@ private:
         return {};
     }
 
-    Result<bool> create(bool creates) {
+    // Reads the entry, and works out what has to be done. Writes nothing.
+    Result<void> load() {
         const Declaration& program = *program_;
-        if (!creates)
+        const std::uint64_t number = stored_.entry.number;
+        const std::uint64_t newest = catalogue_.in_use()->observe(number, 0).load();
+        KVILT_TRY_ASSIGN(stored, catalogue_.find(program.name));
+        if (stored.entry.number == number) stored.newest = newest;
+        stored_ = std::move(stored);
+        CatalogueEntry base = stored_.entry;
+        if (exists()) {
+            KVILT_TRY(check_kind_and_key());
+            KVILT_TRY(use(false));
+        } else if (creates_) {
+            base.kind = program.kind;
+            base.number = derive_number(base, "rows");
+            base.key = program.key;
+        } else {
             return failure(Errc::not_found, operation(), "the store has no " + program.kind + " " + program.name);
-        CatalogueEntry entry = stored_.entry;
-        entry.kind = program.kind;
-        entry.number = derive_number(entry, "rows");
-        entry.key = program.key;
-        KVILT_TRY_ASSIGN(target, plan(entry));
-        // Create the entry without indexes, and build them afterwards as an upgrade. The collection is not necessarily
-        // empty: a salvaged store may have kept the rows while losing their catalogue entry.
-        KVILT_TRY_ASSIGN(created, catalogue_.replace(stored_, std::move(target)));
-        has_created_ = created;
-        return false;
+        }
+        if (base.upgrader != signature_ || !program.is_shared || work_.upgrade == nullptr) base.cancel_upgrade();
+        KVILT_TRY_ASSIGN(target, plan(base));
+        target_ = std::move(target);
+        bool lists_indexes = has_indexes_ = true;
+        for (const CatalogueIndex& own : program.indexes) {
+            const CatalogueIndex* const found = target_.find_index(own);
+            lists_indexes &= found != nullptr;
+            has_indexes_ &= found != nullptr && found->state == IndexState::readable;
+        }
+        const bool is_published = base.upgrader.empty() && base.staging != 0 && base.stage() == target_.stage();
+        migrates_ = work_.move_staged != nullptr && history_->has_earlier_stages() && !is_published &&
+                    (program.migration != 0 || !program.indexes.empty() || !base.indexes.empty());
+        // An upgrade with the same signature may have had different migration functions, or its entry may be corrupt.
+        joins_ = !base.upgrader.empty() && must_build() && lists_indexes && migrates_ == (base.staging != 0);
+        return {};
     }
 
-    Result<bool> step() {
-        KVILT_TRY(check_kind_and_key());
-        KVILT_TRY(use(false));
-        CatalogueEntry base = stored_.entry;
-        if (base.upgrader != signature_ || work_.build == nullptr) base.cancel_upgrade();
-        KVILT_TRY_ASSIGN(target, plan(base));
-        const bool has_indexes = std::all_of(program_->indexes.begin(), program_->indexes.end(), [&](const auto& own) {
-            const CatalogueIndex* const found = target.find_index(own);
-            return found != nullptr && found->state == IndexState::readable;
-        });
-        // Whether the only work left is to clean up after a migration or after another program's upgrade. If so, a full
-        // disk must not make open() fail.
-        const bool cleans_up = base.upgrader.empty() && (base.staging != 0 || !stored_.entry.upgrader.empty());
-        Result<bool> done = advance(base, target, has_indexes);
-        if (!done && has_indexes && (done.error() == Errc::read_only || (cleans_up && done.error() == Errc::full)))
-            return true; // open anyway: reads will work, although writes may fail
-        return done;
+    // Waits until no other thread is upgrading these collections, if one of them needs work. Locks are taken in the
+    // order of the collections' numbers. Returns true if the entries must be reread.
+    static bool lock(std::span<Opener> all) {
+        bool is_needed = false;
+        for (const Opener& one : all) {
+            const CatalogueEntry& entry = one.stored_.entry;
+            is_needed |= one.exists() && !one.program_->is_shared && one.locked_number_ != entry.number &&
+                         (one.must_build() || !entry.upgrader.empty() || entry.staging != 0);
+        }
+        if (!is_needed) return false;
+        for (Opener& one : all) {
+            one.use_ = one.exclusive_ = nullptr;
+            one.lock_ = {};
+            one.locked_number_ = one.target_.number;
+        }
+        for (;;) {
+            Opener* next = nullptr;
+            for (Opener& one : all)
+                if (!one.lock_ && (next == nullptr || one.locked_number_ < next->locked_number_)) next = &one;
+            if (next == nullptr) return true;
+            next->lock_ = std::unique_lock(next->catalogue_.in_use()->upgrade_mutex(next->locked_number_));
+        }
+    }
+
+    // Writes the entry without new indexes, which are built afterwards.
+    Result<void> record() {
+        const bool is_new = !exists();
+        KVILT_TRY_ASSIGN(replaced, catalogue_.replace(stored_, target_));
+        has_created_ |= is_new && replaced;
+        return {};
     }
 
     // Enforces invariant 5 by failing on a replica. The check is skipped if this open() created the catalogue entry,
@@ -252,41 +317,43 @@ private:
     }
 
     // Returns true if nothing is left to do.
-    Result<bool> advance(CatalogueEntry base, const CatalogueEntry& target, bool has_indexes) {
-        constexpr std::size_t legacy_bytes_max = 4'096; // above this, decoding the list on every open() is too slow
-        const bool migrates = work_.move_staged != nullptr && history_->has_earlier_stages() &&
-                              (program_->migration != 0 || !program_->indexes.empty() || !base.indexes.empty());
-        const auto is_listed = [&](const CatalogueIndex& own) { return target.find_index(own) != nullptr; };
-        if (migrates || !has_indexes || !target.garbage.empty() || !stored_.entry.upgrader.empty() ||
-            stored_.key == map_catalogue_key)
-            KVILT_TRY(check_not_replica());
-        if (stored_.key == map_catalogue_key && stored_.bytes->size() > legacy_bytes_max &&
-            !std::exchange(has_imported_, true)) {
-            static_cast<void>(catalogue_.import_legacy_list()); // a full or read-only store can still be opened
-        } else if (!base.upgrader.empty() &&
-                   (migrates != (base.staging != 0) ||
-                    !std::all_of(program_->indexes.begin(), program_->indexes.end(), is_listed))) {
-            // The upgrade was started with different migration functions, or the entry is corrupt.
-            KVILT_TRY(abandon());
-        } else if (!base.upgrader.empty()) {
-            KVILT_TRY(build(target));
-        } else if (base.staging != 0 && work_.move_staged != nullptr) {
-            KVILT_TRY(move_staged());
-        } else if (migrates || !has_indexes) {
-            KVILT_TRY(use(true));
-            base.upgrader = signature_;
-            if (migrates) base.staging = derive_number(base, "staging");
-            add_missing_indexes(base, target);
-            KVILT_TRY(catalogue_.replace(stored_, std::move(base)));
-        } else if (target != stored_.entry) {
-            KVILT_TRY(catalogue_.replace(stored_, target));
-        } else if (!target.garbage.empty() && work_.erase != nullptr && !std::exchange(has_erased_, true)) {
-            static_cast<void>(erase_garbage(catalogue_, stored_, work_)); // on error, the next open() resumes
-        } else {
-            // Sync even though we changed nothing, because another thread may have just written the entry.
-            KVILT_TRY(catalogue_.make_durable());
-            return true;
+    static Result<bool> advance(std::span<Opener> all) {
+        bool changes = false;
+        for (const Opener& one : all) changes |= one.must_build() || one.target_ != one.stored_.entry;
+        for (Opener& one : all) {
+            KVILT_TRY_ASSIGN(was_clean, one.clean_up(changes));
+            if (!was_clean) return false;
         }
+        Opener& first = all.front();
+        if (!changes) // sync anyway, because another thread may have just written an entry
+            KVILT_TRY(first.catalogue_.make_durable());
+        else if (all.size() == 1 && (!first.exists() || !first.must_build()))
+            KVILT_TRY(first.record());
+        else
+            KVILT_TRY(first.work_.upgrade(first.catalogue_, all));
+        return !changes;
+    }
+
+    // Deals with one leftover of earlier upgrades and releases. Returns true if there was none.
+    Result<bool> clean_up(bool changes) {
+        constexpr std::size_t legacy_bytes_max = 4'096; // above this, decoding the list on every open() is too slow
+        if (!exists()) return true;
+        const CatalogueEntry& entry = stored_.entry;
+        const bool is_legacy = stored_.key == map_catalogue_key;
+        if (must_build() || !target_.garbage.empty() || !entry.upgrader.empty() || entry.staging != 0 || is_legacy)
+            KVILT_TRY(check_not_replica());
+        if (joins_) return true;
+        if (is_legacy && (changes || stored_.bytes->size() > legacy_bytes_max) && !std::exchange(has_imported_, true))
+            static_cast<void>(catalogue_.import_legacy_list()); // a full or read-only store can still be opened
+        else if (!entry.upgrader.empty())
+            KVILT_TRY(abandon());
+        else if (!entry.garbage.empty() && work_.erase != nullptr &&
+                 std::exchange(erased_, entry.garbage.back()) != entry.garbage.back())
+            static_cast<void>(erase_garbage(catalogue_, stored_, work_)); // on error, the next open() resumes
+        else if (entry.staging != 0 && work_.move_staged != nullptr)
+            KVILT_TRY(move_staged());
+        else
+            return true;
         return false;
     }
 
@@ -329,51 +396,28 @@ private:
         Result<bool> replaced = catalogue_.replace(stored_, entry);
         if (!replaced && replaced.error() == Errc::full && make_room(entry.garbage))
             replaced = catalogue_.replace(stored_, entry);
-        if (replaced == true) static_cast<void>(erase_garbage(catalogue_, stored_, work_));
+        if (replaced == true && work_.erase != nullptr) static_cast<void>(erase_garbage(catalogue_, stored_, work_));
         return replaced;
     }
 
-    // Erases the keys of an upgrade that has filled the disk. A full store accepts only erases, so this must happen
-    // before the cancellation can be recorded. Erasing first is safe only if no other thread or process can still
-    // publish the upgrade. If the upgrade is attempted again, it writes the keys anew.
+    // Erases the keys of an upgrade that has left no room even to record its cancellation. That is safe in a local
+    // store, where nobody else can still publish the upgrade.
     bool make_room(const std::vector<std::uint64_t>& garbage) {
-        if (program_->is_shared) return false;
-        use_ = exclusive_ = nullptr;
-        const auto alone = catalogue_.in_use()->add(stored_.entry.number, "cancel " + signature_, true);
+        if (program_->is_shared || work_.erase == nullptr) return false;
+        KVILT_ASSERT(lock_.owns_lock());
         const auto current = catalogue_.find(program_->name);
-        if (!alone || !current || current->bytes != stored_.bytes) return false;
-        // The staged rows are erased last. If this loop is interrupted, the next attempt at the upgrade needs those
-        // rows to find the index entries that must be replaced.
+        if (!current || current->bytes != stored_.bytes) return false;
         for (const std::uint64_t number : garbage)
             if (!work_.erase(work_, number) || !catalogue_.make_durable()) return false;
         return true;
     }
 
-    Result<void> build(CatalogueEntry target) {
-        KVILT_TRY(use(true));
-        const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
-        working->entry = target;
-        Result<void> built;
-        KVILT_TRY_BLOCK { built = work_.build(work_, *working, *program_); }
-        KVILT_CATCH(...) {
-            static_cast<void>(abandon());
-            detail::rethrow();
-        }
-        if (built) {
-            publish_upgrade(target, *program_);
-            KVILT_TRY(catalogue_.replace(stored_, std::move(target)));
-            return {};
-        }
-        // If the catalogue entry has changed, ignore the error and start over. It may have been caused by another
-        // process's cleanup rather than by the rows.
-        if (!working->fence.holds() || abandon() == false) return {};
-        return built;
-    }
-
     Result<void> move_staged() {
-        KVILT_TRY(use(true));
+        KVILT_ASSERT(stored_.entry.upgrader.empty() && (program_->is_shared || lock_.owns_lock()));
         const auto working = Definition::of(catalogue_, stored_, history_, nullptr);
-        const Result<void> moved = work_.move_staged(work_, *working);
+        const std::size_t own_uses = exclusive_ != nullptr ? 2 : 1;
+        const bool is_alone = !program_->is_shared && catalogue_.in_use()->count(stored_.entry.number) == own_uses;
+        const Result<void> moved = work_.move_staged(work_, *working, is_alone);
         if (!moved) return working->fence.holds() ? moved : Result<void>();
         CatalogueEntry entry = stored_.entry;
         entry.staging = 0;
@@ -387,18 +431,33 @@ private:
     std::shared_ptr<const Declaration> program_;
     std::string signature_;
     RowWork work_;
+    bool creates_;
+
+    // The results of load().
     StoredEntry stored_{};
+    CatalogueEntry target_{};
     std::shared_ptr<const SchemaHistory> history_{};
+    bool has_indexes_ = false;
+    bool migrates_ = false;
+    bool joins_ = false; // another process has begun the same upgrade
+
+    std::unique_lock<std::recursive_mutex> lock_{};
+    std::uint64_t locked_number_ = 0;
     CollectionUse use_{};
     CollectionUse exclusive_{};
     bool has_created_ = false;
     bool has_imported_ = false;
-    bool has_erased_ = false;
+    bool has_begun_ = false;
+    std::uint64_t erased_ = 0; // the last garbage number that this call has tried to erase
 };
 
-KVILT_DECL Result<std::shared_ptr<const Collection>> open_declared(const Catalogue& catalogue, Declaration&& program,
-                                                                   const RowWork& work, bool creates) {
-    return Opener(catalogue, std::move(program), work).open(creates);
+KVILT_DECL Result<void> open_declared(const Catalogue& catalogue, std::span<Opening> openings) {
+    if (openings.empty()) return {};
+    std::vector<Opener> openers;
+    for (Opening& one : openings) openers.emplace_back(catalogue, one);
+    KVILT_TRY(Opener::open_all(openers));
+    for (std::size_t n = 0; n < openers.size(); ++n) openings[n].opened = openers[n].collection();
+    return {};
 }
 
 } // namespace kvilt::collections

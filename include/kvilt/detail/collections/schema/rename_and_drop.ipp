@@ -80,7 +80,7 @@ KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, 
         const CatalogueEntry& entry = stored.entry;
         const bool found = entry.kind == kind;
         if (found) {
-            if (catalogue.in_use()->is_used(entry.number))
+            if (catalogue.in_use()->count(entry.number) != 0)
                 return failure(Errc::locked, "drop",
                                entry.name + " is open in this process: first destroy the other handles to this map or "
                                             "table, and any batches that use them");

@@ -16,9 +16,7 @@ namespace kvilt::collections {
 
 // Implementations of the RowWork steps.
 template <class Backend = RowBackend>
-Result<void> build_rows(const RowWork& work, const Definition& table, const Declaration& program);
-template <class Backend = RowBackend>
-Result<void> move_staged_rows(const RowWork& work, const Definition& table);
+Result<void> move_staged_rows(const RowWork& work, const Definition& table, bool is_alone);
 template <class Backend = RowBackend>
 Result<void> erase_number(const RowWork& work, std::uint64_t number);
 

@@ -1,9 +1,11 @@
 // Implements the passes over all rows of a collection.
 #pragma once
 
+#include <kvilt/detail/collections/change_rows.hpp>
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
+#include <kvilt/detail/collections/schema/batched_upgrade.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
@@ -15,11 +17,11 @@
 
 namespace kvilt::collections {
 
-// Steps 2 and 4 of an upgrade: see Opener.
+// Steps 2 and 4 of an upgrade while others may write, as on etcd: see Upgrade. Each row is a conditional commit.
 template <class Backend>
-class Upgrade {
+class ConcurrentUpgrade {
 public:
-    Upgrade(const RowWork& work, const Definition& table)
+    ConcurrentUpgrade(const RowWork& work, const Definition& table)
         : backend_(*work.backend), entries_of_(work.entries_of), table_(table), rows_(rows_of(table.entry)),
           staging_(row_prefix(table.entry.staging)) {}
 
@@ -28,8 +30,9 @@ public:
             indexes_.push_back(table_.entry.find_index(own));
             prefixes_.push_back(row_prefix(indexes_.back()->number, table_marker));
         }
-        return visit_keys(backend_, rows_, every_row,
-                          [&](const std::string& key) { return until_committed([&] { return build_row(key); }); });
+        return visit_keys(backend_, rows_, every_row, [&](const std::string& key) {
+            return until_committed([&] { return build_row(program, key); });
+        });
     }
 
     Result<void> move_staged() {
@@ -52,19 +55,18 @@ private:
         return value;
     }
 
-    Result<bool> build_row(const std::string& key) {
+    Result<bool> build_row(const Declaration& program, const std::string& key) {
         RowCommit<Backend> commit(backend_, key, table_.fence);
         KVILT_TRY_ASSIGN(present, commit.read());
         if (!present) return true;
         KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
         const Bytes row_key = Bytes(key).substr(rows_.size());
-        KVILT_TRY_ASSIGN(row, table_.is_tagged ? table_.history->upgrade(commit.stored())
-                                               : Result<std::string>(commit.stored()));
+        KVILT_TRY_ASSIGN(row, migrate_row(backend_.identity(), table_, program, commit.stored(), nullptr));
         KVILT_TRY_ASSIGN(after, entries_of(row, row_key));
         Entries before(after.size());
         const std::string staged_key = staging_ + std::string(row_key);
         std::optional<std::string> staged;
-        if (table_.entry.staging != 0 && table_.history->needs_function(commit.stored())) {
+        if (table_.predates_migration(commit.stored())) {
             // If an interrupted attempt has already staged this row, replace that version and its index entries. The
             // migration function may have been fixed since then.
             KVILT_TRY_ASSIGN(found, read(staged_key));
@@ -98,7 +100,7 @@ private:
         KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
         commit.expect(staged_key, staged);
         commit.erase(staged_key);
-        if (present && table_.history->needs_function(commit.stored())) commit.put(key, *staged);
+        if (present && table_.predates_migration(commit.stored())) commit.put(key, *staged);
         return commit.commit({});
     }
 
@@ -151,9 +153,24 @@ public:
 private:
     Result<void> convert_all(const Definition& current) {
         const auto is_other = [&](Bytes row) { return coding::Reader(row).fixed<std::uint32_t>() != current.tag; };
-        return visit_keys(backend_, collection_.rows(), is_other, [&](const std::string& key) {
-            return until_committed([&] { return convert_row(current, key); });
-        });
+        const auto convert = [&](Bytes key, const detail::StoredValue& stored, Batch& batch) -> Result<void> {
+            KVILT_TRY(collection_.recognize(stored.value));
+            KVILT_TRY(current.fence.check());
+            KVILT_TRY_ASSIGN(is_older, current.history->supersedes_row(stored.value));
+            if (!is_older) return {};
+            KVILT_TRY_ASSIGN(row, current.upgrade(key, stored.value));
+            set_tag(row, current.tag);
+            batch.add({.key = key, .cell = {.stamp = DeadlineStamp(stored.deadline).bytes(), .value = row}});
+            return {};
+        };
+        const auto convert_some = [&](const std::vector<std::string>& keys) -> Result<void> {
+            KVILT_TRY_ASSIGN(records, change_rows(backend_, current, keys, convert, [&](const std::string& key) {
+                                 return until_committed([&] { return convert_row(current, key); });
+                             }));
+            converted_ += records;
+            return {};
+        };
+        return visit_chunks(backend_, collection_.rows(), is_other, convert_some);
     }
 
     Result<bool> convert_row(const Definition& current, Bytes key) {
@@ -161,7 +178,7 @@ private:
         if (!stored) return true;
         KVILT_TRY_ASSIGN(is_older, current.history->supersedes_row(*stored));
         if (!is_older) return true;
-        KVILT_TRY_ASSIGN(row, current.history->upgrade(*stored));
+        KVILT_TRY_ASSIGN(row, current.upgrade(key, *stored));
         set_tag(row, current.tag);
         KVILT_TRY_ASSIGN(written, swap_value(backend_, current, key, stored, Bytes(row), WriteOptions()));
         converted_ += written;
@@ -174,21 +191,20 @@ private:
 };
 
 template <class Backend>
-Result<void> build_rows(const RowWork& work, const Definition& table, const Declaration& program) {
-    return Upgrade<Backend>(work, table).build(program);
-}
-
-template <class Backend>
-Result<void> move_staged_rows(const RowWork& work, const Definition& table) {
-    return Upgrade<Backend>(work, table).move_staged();
+Result<void> move_staged_rows(const RowWork& work, const Definition& table, bool is_alone) {
+    if (is_alone) {
+        Result<void> moved = BatchedUpgrade<Backend>(work, table).move_staged(*table.catalogue);
+        if (moved || moved.error() != Errc::full) return moved;
+        KVILT_TRY(table.catalogue->settle()); // a nearly full store may still have room to move one row at a time
+    }
+    return ConcurrentUpgrade<Backend>(work, table).move_staged();
 }
 
 template <class Backend>
 Result<void> erase_number(const RowWork& work, std::uint64_t number) {
     Backend backend(*work.backend);
     for (const Bytes marker : {row_marker, table_marker}) // the number may belong to a map or to a table
-        for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
-            KVILT_TRY(erase_rows_of_shard(backend, shard, prefix(row_prefix(number, marker))));
+        KVILT_TRY(erase_unused(backend, prefix(row_prefix(number, marker))));
     const std::string sequence = sequence_key(number);
     return erase_rows_of_shard(backend, backend.shard_index(sequence), prefix(sequence));
 }

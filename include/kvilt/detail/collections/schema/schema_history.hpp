@@ -79,9 +79,10 @@ public:
         const auto row = TaggedRow::parse(stored);
         return row && find(row->tag) != known_.size();
     }
-    bool needs_function(Bytes stored) const {
-        const auto found = locate(stored);
-        return found && found->route->conversion != nullptr;
+    bool is_before(Bytes stored, Stage stage) const noexcept {
+        const auto row = TaggedRow::parse(stored);
+        const std::size_t schema = row ? find(row->tag) : known_.size();
+        return schema != known_.size() && entry_.schemas[schema].stage() < stage;
     }
     Result<bool> supersedes_row(Bytes stored) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
@@ -91,7 +92,7 @@ public:
     // Converts a row to the ValueCodec encoding of the program's type. Fails with Errc::gap if the row has a retired
     // schema that the program can no longer convert, which can happen with rows from the change feed. Fails with
     // Errc::invalid_argument if a function changed the primary key.
-    Result<std::string> upgrade(Bytes stored) const {
+    Result<std::string> upgrade(Bytes stored, void* transaction = nullptr) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
         std::string converted;
         Bytes body = found.row.body;
@@ -108,7 +109,11 @@ public:
                 if (route != found.route && key_) KVILT_TRY(check_key_stays(found, Bytes(value).substr(tag_bytes)));
                 return value;
             }
-            KVILT_TRY_ASSIGN(result, route->conversion->convert(value));
+            if (route->conversion->takes_transaction && transaction == nullptr)
+                return failure(Errc::gap, "decode row",
+                               entry_.name + ": the row predates a migration that takes a transaction and cannot run "
+                                             "again: take a new snapshot, or copy the collection again");
+            KVILT_TRY_ASSIGN(result, route->conversion->convert(value, transaction));
             converted = std::move(result);
             body = Bytes(converted).substr(tag_bytes);
             route = &onward_[static_cast<std::size_t>(route->conversion - program_->conversions.data())];

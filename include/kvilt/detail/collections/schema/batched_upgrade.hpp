@@ -1,0 +1,275 @@
+// The passes of an upgrade over a collection that nobody else can write to. They scan, and commit in batches.
+// docs/decisions/0078-an-upgrade-is-one-commit.md
+#pragma once
+
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/detail/collections/erase_rows.hpp>
+#include <kvilt/detail/collections/index_entry.hpp>
+#include <kvilt/detail/collections/schema/open.hpp>
+#include <kvilt/detail/collections/schema/schema_history.hpp>
+#include <kvilt/detail/collections/unique_violation.hpp>
+#include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kvilt::collections {
+
+// Scans the keys that start with `first` in all shards, in key order. `from` and key() exclude that prefix.
+template <class Backend>
+class PrefixScan {
+public:
+    PrefixScan(const Backend& backend, const std::string& first, Bytes from) : skipped_(first.size()) {
+        Range rest = prefix(first);
+        rest.from.append(from);
+        for (std::size_t shard = 0; shard < backend.shard_count(); ++shard) {
+            at_ = shards_.size();
+            shards_.push_back(backend.shard_cursor(shard, rest, {}));
+            next();
+        }
+    }
+
+    bool valid() const noexcept { return !shards_.empty() && status_.has_value(); }
+    Bytes key() const noexcept { return shards_[at_].key().substr(skipped_); }
+    Bytes value() const noexcept { return shards_[at_].value(); }
+    Cell cell() { return shards_[at_].cell(); }
+    Result<void> status() const { return status_; }
+
+    void next() {
+        if (!shards_[at_].next()) {
+            if (status_) status_ = shards_[at_].status();
+            std::swap(shards_[at_], shards_.back());
+            shards_.pop_back();
+        }
+        at_ = 0;
+        for (std::size_t n = 1; n < shards_.size(); ++n)
+            if (shards_[n].key() < shards_[at_].key()) at_ = n;
+    }
+
+private:
+    std::vector<typename Backend::ShardCursor> shards_{}; // only those that are on a key
+    std::size_t at_ = 0;
+    std::size_t skipped_;
+    Result<void> status_{};
+};
+
+// An order-independent checksum of index entries. It compares the entries that the rows call for with those that an
+// index has, in one scan instead of a point lookup per row.
+struct IndexDigest {
+    std::uint64_t count = 0;
+    std::uint64_t sum = 0;
+
+    // `key` excludes the index prefix. Its `placed` suffix depends on that prefix's length, so an index with one of
+    // kvilt 0.6.0's short numbers never matches a new one.
+    void add(Bytes key, Bytes value) noexcept {
+        ++count;
+        sum += checksum64(key, checksum64(value, 0));
+    }
+    bool operator==(const IndexDigest&) const = default;
+};
+
+// Steps 2 and 4 of an upgrade in a local store: see Upgrade.
+template <class Backend>
+class BatchedUpgrade {
+public:
+    BatchedUpgrade(const RowWork& work, const Definition& table)
+        : backend_(*work.backend), entries_of_(work.entries_of), table_(table), rows_(rows_of(table.entry)),
+          staging_(row_prefix(table.entry.staging)) {
+        batch_.require(table.fence);
+    }
+
+    // Stages the migrated rows, and fills the `building` indexes of `target`. An index of `before` that already has the
+    // right entries takes the place of its successor in `target` instead. Returns whether any index was filled.
+    Result<bool> build(const Declaration& program, const CatalogueEntry& before, CatalogueEntry& target,
+                       void* transaction) {
+        for (const CatalogueIndex& own : program.indexes) {
+            const auto position = static_cast<std::size_t>(target.find_index(own) - target.indexes.data());
+            CatalogueIndex& index = target.indexes[position];
+            const std::string first = row_prefix(index.number, table_marker);
+            const bool repeats = std::find(prefixes_.begin(), prefixes_.end(), first) != prefixes_.end();
+            if (index.state == IndexState::building && !repeats) pending_.push_back({prefixes_.size(), &index});
+            prefixes_.push_back(first);
+        }
+        entries_.resize(prefixes_.size());
+        if (table_.entry.staging != 0) {
+            KVILT_TRY(stage(program, transaction));
+            KVILT_TRY(keep_unchanged_indexes(before, target));
+        }
+        if (pending_.empty()) return false;
+        KVILT_TRY(fill_indexes());
+        KVILT_TRY(check_unique_indexes());
+        return true;
+    }
+
+    // Erases the staged rows as it goes, so that the disk never holds three copies of the collection.
+    Result<void> move_staged(const Catalogue& catalogue) {
+        constexpr std::uint64_t release_bytes = 8_MiB;
+        const auto move = [&](Bytes key, const Cell& row, std::optional<Bytes> staged) {
+            if (staged && table_.predates_migration(row.value)) put(rows_, key, row, *staged);
+            return Result<void>();
+        };
+        Range moved = prefix(staging_);
+        std::uint64_t released = 0;
+        return for_each_row(true, move, [&](const std::optional<std::string>& next) -> Result<void> {
+            if (next && written_ - released < release_bytes) return {};
+            released = written_;
+            moved.to = next ? std::optional(staging_ + *next) : prefix(staging_).to;
+            KVILT_TRY(catalogue.settle()); // a row and its staged form may be in different shards
+            KVILT_TRY(erase_unused(backend_, moved));
+            moved.from = *moved.to;
+            return {};
+        });
+    }
+
+private:
+    struct PendingIndex {
+        std::size_t position; // among the program's indexes
+        CatalogueIndex* index;
+        IndexDigest digest{};
+    };
+    using VisitRow = detail::FunctionRef<Result<void>(Bytes key, const Cell& row, std::optional<Bytes> staged)>;
+    using VisitEntry = detail::FunctionRef<Result<void>(PendingIndex&, const IndexEntry&, const Cell& row)>;
+    using AfterCommit = detail::FunctionRef<Result<void>(const std::optional<std::string>& next)>;
+    static constexpr auto nothing = [](const std::optional<std::string>&) { return Result<void>(); };
+
+    // Visits each row, with its staged form if `joins` is set, and commits the writes that the visitor adds to batch_.
+    Result<void> for_each_row(bool joins, VisitRow visit, AfterCommit after_commit) {
+        for (std::optional<std::string> next(std::in_place); next;) {
+            KVILT_TRY(fill_batch(next, joins, visit));
+            KVILT_TRY(backend_.commit(batch_, Always(), {}));
+            written_ += batch_.bytes().size();
+            batch_.clear_records();
+            KVILT_TRY(after_commit(next));
+        }
+        return {};
+    }
+
+    // Batches start small, so that they fit in a store with a small memory budget. The cursors are closed before each
+    // commit, because they would delay the reclamation of overwritten rows.
+    Result<void> fill_batch(std::optional<std::string>& next, bool joins, VisitRow visit) {
+        const std::uint64_t bytes_max = std::clamp<std::uint64_t>(written_ / 4, 16_KiB, 1_MiB);
+        PrefixScan<Backend> rows(backend_, rows_, *next);
+        std::optional<PrefixScan<Backend>> staged;
+        if (joins) staged.emplace(backend_, staging_, *next);
+        for (; rows.valid() && batch_.bytes().size() < bytes_max; rows.next()) {
+            std::optional<Bytes> newer;
+            if (staged) {
+                while (staged->valid() && staged->key() < rows.key()) staged->next();
+                if (!staged->valid())
+                    KVILT_TRY(staged->status());
+                else if (staged->key() == rows.key())
+                    newer = staged->value();
+            }
+            KVILT_TRY(visit(rows.key(), rows.cell(), newer));
+        }
+        next = rows.valid() ? std::optional<std::string>(rows.key()) : std::nullopt;
+        return rows.status();
+    }
+
+    // Adds a put that expires together with `row`.
+    void put(Bytes first, Bytes rest, const Cell& row, Bytes value) {
+        batch_.add({.key = key_.assign(first).append(rest), .cell = {.stamp = row.stamp, .value = value}});
+    }
+
+    void add_to_digest(PendingIndex& one, const IndexEntry& entry) const noexcept {
+        one.digest.add(Bytes(entry.key).substr(prefixes_[one.position].size()), entry.value);
+    }
+
+    Result<bool> has_digest(const CatalogueIndex& index, const IndexDigest& expected) const {
+        IndexDigest found;
+        PrefixScan<Backend> entries(backend_, row_prefix(index.number, table_marker), {});
+        for (; entries.valid(); entries.next()) found.add(entries.key(), entries.value());
+        KVILT_TRY(entries.status());
+        return found == expected;
+    }
+
+    Result<void> stage(const Declaration& program, void* transaction) {
+        const auto stage_row = [&](Bytes key, const Cell& stored, std::optional<Bytes>) -> Result<void> {
+            KVILT_TRY_ASSIGN(row, migrate_row(backend_.identity(), table_, program, stored.value, transaction));
+            if (!pending_.empty()) KVILT_TRY(entries_of_(row, key, prefixes_.data(), entries_.data()));
+            for (PendingIndex& one : pending_)
+                for (const IndexEntry& entry : entries_[one.position]) add_to_digest(one, entry);
+            set_tag(row, table_.tag);
+            if (table_.predates_migration(stored.value)) put(staging_, key, stored, row);
+            return {};
+        };
+        return for_each_row(false, stage_row, nothing);
+    }
+
+    Result<void> keep_unchanged_indexes(const CatalogueEntry& before, CatalogueEntry& target) {
+        for (const PendingIndex& one : std::exchange(pending_, {})) {
+            const CatalogueIndex* const old = before.find_index(*one.index);
+            KVILT_ASSERT(old != nullptr); // the older index comes first; without one, this finds the new index
+            KVILT_TRY_ASSIGN(is_unchanged,
+                             old->state == IndexState::readable ? has_digest(*old, one.digest) : Result<bool>(false));
+            if (is_unchanged) {
+                one.index->number = old->number;
+                std::erase(target.garbage, old->number);
+            } else {
+                pending_.push_back({one.position, one.index});
+            }
+        }
+        return {};
+    }
+
+    // Visits the entries that the pending indexes must have. Calls no migration function.
+    Result<void> for_each_entry(VisitEntry visit) {
+        const auto visit_row = [&](Bytes key, const Cell& stored, std::optional<Bytes> staged) -> Result<void> {
+            const Bytes newest = staged.value_or(stored.value);
+            if (table_.predates_migration(newest)) return {}; // it expired before the second cursor was opened
+            KVILT_TRY_ASSIGN(row, table_.is_tagged ? table_.history->upgrade(newest) : Result<std::string>(newest));
+            KVILT_TRY(entries_of_(row, key, prefixes_.data(), entries_.data()));
+            for (PendingIndex& one : pending_)
+                for (const IndexEntry& entry : entries_[one.position]) KVILT_TRY(visit(one, entry, stored));
+            return {};
+        };
+        return for_each_row(table_.entry.staging != 0, visit_row, nothing);
+    }
+
+    Result<void> fill_indexes() {
+        return for_each_entry([&](PendingIndex& one, const IndexEntry& entry, const Cell& row) {
+            if (one.index->unique) add_to_digest(one, entry);
+            put({}, entry.key, row, entry.value);
+            return Result<void>();
+        });
+    }
+
+    // Rows with the same unique key have overwritten each other's entries, so the digest differs. It also differs if a
+    // row has expired. Only then is each entry looked up.
+    Result<void> check_unique_indexes() {
+        for (const PendingIndex& one : std::exchange(pending_, {})) {
+            if (!one.index->unique) continue;
+            KVILT_TRY_ASSIGN(is_complete, has_digest(*one.index, one.digest));
+            if (!is_complete) pending_.push_back(one);
+        }
+        if (pending_.empty()) return {};
+        return for_each_entry([&](PendingIndex& one, const IndexEntry& entry, const Cell& row) -> Result<void> {
+            std::optional<std::string> owner;
+            KVILT_TRY(detail::copy_value(backend_, entry.key, owner));
+            if (owner && *owner != entry.value) return unique_violation(table_.entry, *one.index, entry.value);
+            if (owner) return {};
+            // A duplicate may have overwritten the entry and then expired. Commit now, for the next row to see it.
+            put({}, entry.key, row, entry.value);
+            KVILT_TRY(backend_.commit(batch_, Always(), {}));
+            batch_.clear_records();
+            return {};
+        });
+    }
+
+    Backend backend_;
+    RowWork::EntriesOf entries_of_;
+    const Definition& table_;
+    std::string rows_;
+    std::string staging_;
+    std::vector<std::string> prefixes_{};            // of the program's indexes
+    std::vector<std::vector<IndexEntry>> entries_{}; // of the current row, parallel to prefixes_
+    std::vector<PendingIndex> pending_{};
+    Batch batch_{};
+    std::uint64_t written_ = 0; // bytes
+    std::string key_{};
+};
+
+} // namespace kvilt::collections

@@ -1,0 +1,72 @@
+// Upgrades one or several collections in a single step, together with the writes of their migration functions.
+// docs/decisions/0078-an-upgrade-is-one-commit.md
+#pragma once
+
+#include <kvilt/detail/collections/schema/rewrite_rows.hpp>
+#include <kvilt/detail/txn/transaction_state.hpp>
+
+#include <memory>
+#include <span>
+#include <string_view>
+
+namespace kvilt::collections {
+
+// Returns the name, key, row type and indexes of a map or table type.
+using Describe = Result<Declaration> (*)(std::string_view name);
+
+// The collections of a running upgrade, as they will be once it is published.
+class Drafts {
+public:
+    virtual Result<std::shared_ptr<const Collection>> find(std::string_view name, Describe describe) = 0;
+
+protected:
+    ~Drafts() = default;
+};
+
+// The transaction that migration functions receive.
+class UpgradeTransaction {
+public:
+    virtual ~UpgradeTransaction() = default;
+    virtual void* handle() noexcept = 0; // a Transaction<S>
+    // Commits the transaction together with `entries`. Returns false if `condition` does not hold.
+    virtual Result<bool> commit(const Batch& entries, const AllEqual& condition) = 0;
+};
+
+template <class S>
+class UpgradeTransactionOf final : public UpgradeTransaction {
+public:
+    // Implements RowWork::begin.
+    static UpgradeTransaction* begin(void* store, Drafts& drafts) {
+        return new UpgradeTransactionOf(*static_cast<BackendOf<S>*>(store), drafts);
+    }
+
+    void* handle() noexcept override { return &transaction_; }
+
+    Result<bool> commit(const Batch& entries, const AllEqual& condition) override {
+        KVILT_TRY_ASSIGN(unchanged, state_.backend.commit(entries, condition, {}));
+        if (!unchanged) return false;
+        const detail::HookDeferral deferral;
+        KVILT_TRY_ASSIGN(committed, state_.commit({}));
+        if (committed) return true;
+        return failure(Errc::conflict, "upgrade",
+                       "data that a migration read through its transaction has changed or expired: try again");
+    }
+
+private:
+    UpgradeTransactionOf(BackendOf<S>& store, Drafts& drafts) : state_(std::in_place, store) {
+        state_.upgrade = &drafts;
+    }
+
+    detail::TransactionState<typename BackendOf<S>::Transaction> state_;
+    Transaction<S> transaction_{state_};
+};
+
+// Implements RowWork::upgrade. rewrite_rows.hpp explains why this is a template.
+template <class Backend = RowBackend>
+Result<void> run_upgrade(const Catalogue& catalogue, std::span<Opener> collections);
+
+} // namespace kvilt::collections
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/collections/schema/upgrade.ipp>
+#endif

@@ -1,0 +1,274 @@
+// Tests upgrades of several collections, and the amount of work that passes over many rows take.
+#include <kvilt/kvilt.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../from_environment.hpp"
+#include "world.hpp"
+#include <thread>
+
+using namespace kvilt;
+using namespace collections_test;
+
+namespace {
+
+struct OldUser {
+    int id = 0;
+    int age = 0;
+    std::string city{};
+};
+struct User {
+    int id = 0;
+    int age = 0;
+    int city_id = 0;
+};
+struct City {
+    int id = 0;
+    std::string name{};
+};
+using OldUsers = Table<OldUser, PrimaryKey<&OldUser::id>, Index<&OldUser::age>>;
+using Users = Table<User, PrimaryKey<&User::id>, Index<&User::age>, Index<&User::city_id>>;
+using Cities = Table<City, PrimaryKey<&City::id>, AutoIncrement, UniqueIndex<&City::name>>;
+using Numbers = Map<int, int>;
+
+constexpr int user_count = 6;
+std::string city_of(int user) { return "city " + std::to_string(user % 3); }
+
+template <class S>
+S open_in(MemoryWorld& world, bool syncs = false, bool read_only = false) {
+    const Environment environment = world.environment();
+    if constexpr (std::same_as<S, Database>)
+        return S::open("store", {.sync_every_write = syncs, .read_only = read_only, .environment = &environment})
+            .value();
+    else
+        return S::open("store",
+                       {.log = {.sync = syncs ? Sync::every_write : Sync::never},
+                        .partition = {.shards = 3},
+                        .read_only = read_only},
+                       environment)
+            .value();
+}
+
+template <class S>
+std::size_t pairs_in(S& store) {
+    const auto& backend = detail::BackendAccess::backend(store);
+    std::size_t pairs = 0;
+    for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
+        for (auto scan = backend.shard_cursor(shard, all(), {}); scan.next();) pairs += !is_in_catalogue(scan.key());
+    return pairs;
+}
+
+template <class S>
+auto old_version(S& store) {
+    return upgrade(store, OldUsers::declare("users"), Numbers::declare("balances"));
+}
+
+template <class S>
+void fill(S& store, int count = user_count) {
+    auto opened = old_version(store).value();
+    const auto add = [&](Transaction<S>& t) {
+        for (int id = 0; id < count; ++id) {
+            t.in(std::get<0>(opened)).put({id, 20 + id, city_of(id)});
+            t.in(std::get<1>(opened)).put(id, id);
+        }
+    };
+    transact(store, add, {.sync = true}).value();
+}
+
+// Converts the balances to cents, moves the cities to a table of their own, and gives each user one more cent.
+template <class S>
+auto new_version(S& store, std::function<Result<void>(Transaction<S>&)> at_last_user = {}) {
+    const auto split = migration<1>([at_last_user](const OldUser& old, Transaction<S>& t) -> Result<User> {
+        auto cities = t.in(Cities::declare("cities"));
+        KVILT_TRY_ASSIGN(known, cities.template by<&City::name>(old.city).first());
+        KVILT_TRY_ASSIGN(city_id, known ? Result<int>(known->id) : cities.insert({.name = old.city}));
+        KVILT_TRY(t.in(Numbers::declare("balances")).update(old.id, [](int& cents) { ++cents; }));
+        t.put("last user", old.id);
+        if (at_last_user && old.id == user_count - 1) KVILT_TRY(at_last_user(t));
+        return User{old.id, old.age, city_id};
+    });
+    return upgrade(store, Users::declare("users", split), Cities::declare("cities"),
+                   Numbers::declare("balances", migration<1>([](int units) { return 100 * units; })));
+}
+
+// Returns false if the old version cannot start.
+template <class S>
+bool check_old_version(S& store) {
+    const auto opened = old_version(store);
+    if (!opened) return false;
+    const auto& [users, balances] = *opened;
+    CHECK(users.verify().value() == user_count);
+    for (int id = 0; id < user_count; ++id) {
+        CHECK(users.get(id).value()->city == city_of(id));
+        CHECK(balances.get(id).value() == id);
+    }
+    CHECK(table_names(store).value().size() == 1);
+    CHECK(!store.contains("last user").value());
+    return true;
+}
+
+template <class S>
+void check_new_version(S& store) {
+    const auto [users, cities, balances] = new_version(store).value();
+    CHECK(users.verify().value() == user_count);
+    CHECK(cities.verify().value() == 3);
+    for (int id = 0; id < user_count; ++id) {
+        const int city_id = users.get(id).value()->city_id;
+        CHECK(cities.get(city_id).value()->name == city_of(id));
+        CHECK(users.template by<&User::age>(20 + id).first().value()->city_id == city_id);
+        CHECK(balances.get(id).value() == 100 * id + 1);
+    }
+    CHECK(store.contains("last user").value());
+}
+constexpr std::size_t old_pairs = 3 * user_count;
+constexpr std::size_t new_pairs = 4 * user_count + 2 * 3 + 1;
+
+} // namespace
+
+// https://github.com/opsmill/infrahub/issues/6948: the schema changes although a migration fails.
+TEST_CASE("a failed upgrade of several collections changes none of them") {
+    MemoryWorld world;
+    auto db = open_in<Database>(world);
+    fill(db);
+    auto log = Numbers::open(db, "log").value();
+    const auto error_after = [&](std::function<Result<void>(Transaction<>&)> action) {
+        return new_version(db, std::move(action)).error();
+    };
+    CHECK(error_after([&](Transaction<>& t) { return t.in(log).put(1, 1), failure(Errc::full, "m"); }) == Errc::full);
+    CHECK(error_after([&](Transaction<>&) { return log.put(1, 1); }).subject.contains("migration"));
+    CHECK(error_after([&](Transaction<>& t) { return t.commit(); }) == Errc::invalid_argument);
+    CHECK(error_after([&](Transaction<>&) { return db.close(); }) == Errc::invalid_argument);
+    CHECK(error_after([&](Transaction<>& t) {
+              t.in(Cities::declare("cities")).put({9, city_of(0)}); // an ignored error
+              return Result<void>();
+          }) == Errc::exists);
+    CHECK(error_after([&](Transaction<>& t) { return (void)t.contains("raced"), db.put("raced", 1); }) ==
+          Errc::conflict);
+    db.erase("raced").value();
+    CHECK_THROWS(error_after([](Transaction<>& t) { return t.in(Users::declare("users")).put({}); }));
+    for (const char* name : {"cities", "unlisted"})
+        CHECK_THROWS(error_after([&](Transaction<>& t) { return t.in(Numbers::declare(name)).put(1, 1); }));
+    CHECK(pairs_in(db) == old_pairs);
+
+    const auto before = db.stats().sequence;
+    CHECK(upgrade(db, Numbers::declare("new"), Numbers::declare("users")).error() == Errc::incompatible);
+    CHECK(upgrade(db, Numbers::declare("new"), Numbers::declare("new")).error() == Errc::invalid_argument);
+    CHECK(check_old_version(db));
+    CHECK(db.stats().sequence == before);
+    check_new_version(db);
+    CHECK(pairs_in(db) == new_pairs);
+}
+
+// https://github.com/nextgenhealthcare/connect/issues/875: an interrupted upgrade can never be repeated.
+TEST_CASE_TEMPLATE("after a crash at any point of an upgrade one version sees all data", S, Database, HashedTrees) {
+    const std::uint64_t every = from_environment("KVILT_UPGRADE_CRASH_EVERY", std::same_as<S, Database> ? 1 : 3);
+    std::array<int, 2> outcomes{};
+    const auto check = [&](MemoryWorld& crashed, bool rolls_back) {
+        bool is_old = false;
+        {
+            S reader = open_in<S>(crashed, false, true);
+            is_old = check_old_version(reader);
+            if (!is_old) check_new_version(reader);
+        }
+        ++outcomes[is_old];
+        S store = open_in<S>(crashed);
+        if (is_old && rolls_back) {
+            CHECK(check_old_version(store));
+            fill(store);
+            CHECK(pairs_in(store) == old_pairs);
+        }
+        check_new_version(store);
+        CHECK(pairs_in(store) == new_pairs);
+    };
+    for (const bool syncs : {true, false}) {
+        MemoryWorld world;
+        S store = open_in<S>(world, syncs);
+        fill(store);
+        std::vector<std::unique_ptr<MemoryWorld>> images;
+        std::uint64_t calls = 0;
+        world.on_call([&](const Call& call) {
+            if (call.kind == CallKind::sync && ++calls % every == 0)
+                images.push_back(world.crash(CrashChoice::seeded(calls, 50)));
+        });
+        new_version(store).value();
+        world.on_call({});
+        for (std::size_t n = 0; n < images.size(); ++n) check(*images[n], n % 2 == 0);
+    }
+    MESSAGE(outcomes[1], " crashes before publishing, ", outcomes[0], " after");
+    CHECK((outcomes[0] > 0 && outcomes[1] > 0));
+}
+
+TEST_CASE("handles that were opened before an interrupted upgrade could be cleaned up accept every write") {
+    int unmoved = 0;
+    for (std::uint64_t call = 1;; ++call) {
+        CAPTURE(call);
+        MemoryWorld world;
+        auto db = open_in<Database>(world, true);
+        fill(db);
+        world.inject({.kind = CallKind::sync, .call = call, .for_ever = true});
+        if (new_version(db) && db.erase("absent")) break;
+        const auto write = [&](auto users, Numbers balances) {
+            world.clear_faults();
+            db.resume().value();
+            Batch batch;
+            batch.in(balances).put(0, -1);
+            CHECK(db.apply(batch));
+            CHECK(transact(db, [&](Transaction<>& t) { t.in(users).erase(1); }));
+            CHECK(users.update(2, [](auto& user) { user.age = 99; }).value());
+            CHECK(users.erase(users.query().from(4)));
+            CHECK(users.verify().value() == 3);
+        };
+        bool was_old = false;
+        if (auto older = old_version(db)) {
+            was_old = true;
+            write(std::get<0>(*older), std::get<1>(*older));
+        } else {
+            unmoved += collections::catalogue_of(db)->find("users")->entry.staging != 0;
+            auto newer = new_version(db).value();
+            write(std::get<0>(newer), std::get<2>(newer));
+        }
+        const auto [users, cities, balances] = new_version(db).value();
+        CHECK(users.verify().value() == 3);
+        CHECK(users.get(2).value()->age == 99);
+        CHECK(balances.get(0).value() == (was_old ? -99 : -1));
+    }
+    CHECK(unmoved > 0);
+}
+
+TEST_CASE("threads that start the same upgrade apply it once") {
+    MemoryWorld world;
+    auto db = open_in<Database>(world);
+    fill(db);
+    std::thread other;
+    bool has_opened = false;
+    CHECK(new_version<Database>(db, [&](Transaction<>&) {
+        other = std::thread([&] { has_opened = new_version(db).has_value(); });
+        return Result<void>();
+    }));
+    other.join();
+    CHECK(has_opened);
+    check_new_version(db);
+}
+
+TEST_CASE("passes over many rows take few records and syncs") {
+    constexpr std::uint64_t rows = 1'200;
+    MemoryWorld world;
+    auto db = open_in<Database>(world, true);
+    fill(db, rows);
+    const auto records_per_row = [&](const std::function<void()>& work) {
+        const auto records = db.stats().sequence;
+        const auto syncs = world.calls(CallKind::sync);
+        work();
+        CHECK(world.calls(CallKind::sync) - syncs < 60);
+        return (db.stats().sequence - records) / rows;
+    };
+    const auto rename = migration<1>([](OldUser user) { return user.city += '!', user; });
+    const auto birthday = migration<2>([](OldUser user) { return user.age += user.id == 700, user; });
+    CHECK(records_per_row([&] { CHECK(OldUsers::open(db, "users", rename)->verify() == rows); }) == 2);
+    CHECK(records_per_row([&] { CHECK(OldUsers::open(db, "users", rename, birthday)->verify() == rows); }) == 3);
+    CHECK(records_per_row([&] { CHECK(Map<int, long>::open(db, "balances")->migrate() == rows); }) == 1);
+    CHECK(records_per_row([&] { CHECK(drop_map(db, "balances").value()); }) == 0);
+    auto users = OldUsers::open(db, "users", rename, birthday).value();
+    CHECK(records_per_row([&] { CHECK(users.erase(users.by<&OldUser::age>())); }) == 2);
+    CHECK(pairs_in(db) == 0);
+}
