@@ -134,6 +134,7 @@ set(unit_groups
     "store=codec/alternatives|codec/time|secondary"
     "store=collections/field_types|collections/multi_valued|collections/sequence"
     "store=collections/atomic_upgrade"
+    "store=collections/edits|codec/portable_schemas"
     "ring=allocations/ring_hot_path|transfer/dual_store"
     "collections=txn"
     "env=testing/memory_world")

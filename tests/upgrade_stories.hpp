@@ -23,6 +23,12 @@ using kvilt::Index;
 using kvilt::Result;
 using kvilt::UniqueIndex;
 
+enum class Role : std::uint8_t { guest, banned };
+enum class NewRole : std::uint8_t { admin, guest, banned };
+
+// The initializer of `note`. A story changes it once old rows have been given "none".
+inline std::string initial_note = "none";
+
 // A row in the terms of the newest version. `cents` counts whole units until migration 1.
 struct Fields {
     std::string name{};
@@ -31,6 +37,7 @@ struct Fields {
     std::optional<std::int32_t> badge{};
     std::string note = "none";
     std::vector<std::int32_t> tags{};
+    bool is_banned = false;
     bool operator==(const Fields&) const = default;
 };
 
@@ -49,7 +56,7 @@ struct Version1 { // adds fields with a unique and a multi-valued index, and no 
     std::vector<std::int32_t> tags{};
 };
 struct Version2 { // from another branch: lacks `group`, `badge` and `tags`, adds `note`, and has no index
-    std::string note = "none";
+    std::string note = initial_note;
     std::int32_t id = 0;
     std::int32_t cents = 0;
     std::string name{};
@@ -60,17 +67,19 @@ struct Version3 { // has all fields, widens `cents`, and makes names unique
     std::int64_t cents = 0;
     std::int32_t group = 0;
     std::optional<std::int32_t> badge{};
-    std::string note = "none";
+    std::string note = initial_note;
     std::vector<std::int32_t> tags{};
+    Role role = Role::guest;
 };
-struct Version4 { // migration 1 keeps the type and multiplies `cents`; migration 2 renames `name`
+struct Version4 { // migration 1 keeps the type and multiplies `cents`; migration 2 renames `name` and renumbers
     std::int32_t id = 0;
     std::string title{};
     std::int64_t cents = 0;
     std::int32_t group = 0;
     std::optional<std::int32_t> badge{};
-    std::string note = "none";
+    std::string note = initial_note;
     std::vector<std::int32_t> tags{};
+    NewRole role = NewRole::guest;
 };
 
 // Two releases of the newest version disagree on a computed key.
@@ -109,16 +118,19 @@ Row row_of(int id, Fields fields) {
     Row row;
     row.id = id;
     for_each_field(row, fields, []<class T>(T& to, const auto& from) { to = static_cast<T>(from); });
+    if constexpr (requires { row.role; })
+        if (fields.is_banned) row.role = decltype(row.role)::banned;
     return row;
 }
 // `fields`, with those replaced that the row has.
 template <class Row>
 Fields overlay(Row row, Fields fields) {
     for_each_field(row, fields, [](const auto& from, auto& to) { to = from; });
+    if constexpr (requires { row.role; }) fields.is_banned = row.role != decltype(row.role)::guest;
     return fields;
 }
 
-inline Version4 with_title(const Version3& row) { return row_of<Version4>(row.id, overlay(row, {})); }
+inline const auto with_title = kvilt::migration<2>(kvilt::renamed("name", "title"), kvilt::renumbered());
 
 using Model = std::map<int, Fields>;
 enum class Write { put, update, transaction, erase, clear };
@@ -216,6 +228,7 @@ public:
 
     // Returns what went wrong, or an empty string.
     std::string run() {
+        initial_note = "none";
         const std::size_t steps = 10 + below(30);
         for (step_ = 0; step_ < steps && wrong_.empty(); ++step_) {
             std::size_t slot = below(programs_.size());
@@ -225,6 +238,8 @@ public:
                 restart(slot, steps);
             else if (choice == 3)
                 maintain(slot);
+            else if (choice == 4)
+                open_carelessly(slot);
             else
                 for (std::size_t writes = 1 + below(5); writes > 0; --writes) write(slot);
             if (bug_ != Bug::none && below(4) == 0) plant_bug();
@@ -262,7 +277,7 @@ private:
             row.cents *= 100;
             return row;
         });
-        const auto rename = kvilt::migration<2>(with_title);
+        const auto& rename = with_title;
         const auto open_table = [&]() -> Result<Program> {
             using Third = NumberedUsers<Version3, Index<&Version3::group>, UniqueIndex<&Version3::name>,
                                         Index<&Version3::note, &Version3::cents>>;
@@ -288,6 +303,15 @@ private:
         Result<Program> program = open_table();
         *calls_left = 0;
         return program;
+    }
+
+    // Opens the table with the newest struct, but with only half of the migration that it needs.
+    void open_carelessly(std::size_t slot) {
+        log_ += "careless ";
+        const auto to_cents = kvilt::migration<1>([](Version3 row) { return row.cents *= 100, row; });
+        const auto half = kvilt::migration<2>(with_title.function[below(2)]);
+        const auto table = Users<Version4>::open(store(slot), "users", to_cents, half);
+        if (table || table.error() != Errc::incompatible) fail("an edit without its migration was not refused");
     }
 
     // Runs in the middle of a migration.
@@ -372,6 +396,9 @@ private:
         if (bug_ == Bug::none || now > migration_) migration_ = now;
         is_wide_ = false;
         for (const auto& schema : entry.schemas) is_wide_ |= schema.shape.contains("i64");
+        initial_note = "none";
+        for (const auto& schema : entry.schemas)
+            if (schema.shape.contains("note") && !entry.schemas[0].shape.contains("note")) initial_note = "changed";
     }
 
     void write(std::size_t slot) {
@@ -382,6 +409,7 @@ private:
         Fields fields{"name " + std::to_string(below(30)), static_cast<std::int64_t>(below(100)) - 50,
                       static_cast<int>(below(3)), std::nullopt, "note " + std::to_string(below(3))};
         if (below(2) == 0) fields.badge = static_cast<int>(below(20));
+        fields.is_banned = below(2) == 0;
         if (fields.badge) fields.tags = {*fields.badge % 3, fields.group};
         log_ += "write" + std::to_string(static_cast<int>(kind)) + ":" + std::to_string(id) + "@" +
                 std::to_string(slot) + " ";
@@ -453,7 +481,7 @@ private:
         const auto to_cents = kvilt::migration<1>([](Version3 row) { return row.cents *= 100, row; });
         if (migration_ == 0) return read(Users<Version3>::open(secondary, "users"));
         if (migration_ == 1) return read(Users<Version3>::open(secondary, "users", to_cents));
-        return read(Users<Version4>::open(secondary, "users", to_cents, kvilt::migration<2>(with_title)));
+        return read(Users<Version4>::open(secondary, "users", to_cents, with_title));
     }
 
     void plant_bug() {

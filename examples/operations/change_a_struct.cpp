@@ -47,22 +47,21 @@ void roll_back(Shop& shop) {
 
 namespace third {
 
-using OldLink = second::Link;
-
 struct Link {
     std::string target; // renamed from `url`
     std::string owner;
     std::int64_t hits = 0;
 };
 
-const auto rename_url = kvilt::migration<1>([](const OldLink& old) { return Link{old.url, old.owner, old.hits}; });
+const auto rename_url = kvilt::migration<1>(kvilt::renamed("url", "target"));
 
 void run(Shop& shop) {
+    expect(!kvilt::Map<std::string, Link>::open(shop, "links"), "the rename is refused without its migration");
     auto links = kvilt::Map<std::string, Link>::open(shop, "links", rename_url).value();
     for (const auto& [name, link] : links.scan())
         expect(!link.target.empty(), "links from both versions were migrated");
     expect(links.get("news").value()->owner == "ann", "the rollback lost no data");
-    expect(!kvilt::Map<std::string, OldLink>::open(shop, "links"), "older versions can no longer open the map");
+    expect(!kvilt::Map<std::string, second::Link>::open(shop, "links"), "older versions can no longer open the map");
 }
 
 } // namespace third

@@ -31,6 +31,21 @@ consteval std::uint32_t unnamed_schema_of() noexcept {
     return hash_shape<T>().unnamed_value();
 }
 
+template <BuiltInValue T>
+inline constexpr unsigned library_ticks_in = hash_shape<T>().own_ticks;
+
+// Returns the ticks that differ if `hash` is the schema hash of T with another standard library, and otherwise 0.
+template <BuiltInValue T>
+[[gnu::cold, gnu::noinline]] unsigned foreign_ticks_of(std::uint32_t hash) noexcept {
+    for (unsigned subset = library_ticks_in<T>; subset != 0; subset = (subset - 1) & library_ticks_in<T>) {
+        SchemaHash foreign;
+        foreign.foreign_ticks = subset;
+        ValuePart<T>::shape(foreign);
+        if (foreign.value() == hash) return subset;
+    }
+    return 0;
+}
+
 // Returns the schema of T as text, such as "{owner:string,cents:i64,}".
 template <BuiltInValue T>
 std::string shape_of() {
@@ -53,6 +68,8 @@ struct ValueCodec<T> {
     /// The schema hash that kvilt 0.6 used for `T`. It differs from `schema` only if `T` contains a variant with named
     /// alternatives.
     static constexpr std::uint32_t unnamed_schema = typed::unnamed_schema_of<T>();
+    /// Whether `T` contains a time that another standard library counts differently. decode() accepts both forms.
+    static constexpr bool has_library_ticks = typed::library_ticks_in<T> != 0;
 
     /// Appends the schema hash and the encoding of `value` to `to`.
     static void append(std::string& to, const T& value) {
@@ -83,7 +100,10 @@ struct ValueCodec<T> {
     static void decode_into(Bytes bytes, T& value, Result<void>& status) {
         typed::ValueReader from(bytes, status);
         const auto stored = from.fixed<std::uint32_t>();
-        if (!from.ok() || (stored != schema && stored != unnamed_schema)) return report_mismatch(status);
+        if (!from.ok() || (stored != schema && stored != unnamed_schema)) {
+            if constexpr (has_library_ticks) from.foreign_ticks = typed::foreign_ticks_of<T>(stored);
+            if (from.foreign_ticks == 0) return report_mismatch(status);
+        }
         if (!typed::ValuePart<T>::read(from, value) || !from.done()) report_malformed(bytes.size(), status);
     }
 

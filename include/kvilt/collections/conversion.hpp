@@ -2,6 +2,7 @@
 // docs/guides/schema_migrations.md
 #pragma once
 
+#include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/upgrade.hpp>
 
 #include <array>
@@ -17,7 +18,7 @@ namespace kvilt {
 template <std::uint32_t number, class Function>
 struct Migration {
     static_assert(number != 0, "kvilt: migrations are numbered from 1.");
-    /// Converts one row from the previous schema to the new one.
+    /// Converts one row from the previous schema to the new one, or lists the edits that do so.
     Function function;
 };
 
@@ -44,8 +45,20 @@ struct Migration {
 /// The collection keeps a copy of `function`, so anything that it captures by reference must outlive all handles to the
 /// collection.
 template <std::uint32_t number, class Function>
+    requires(!std::same_as<Function, SchemaEdit>)
 Migration<number, Function> migration(Function function) {
     return {std::move(function)};
+}
+
+/// Creates a migration from renamed(), dropped() and renumbered() edits, which apply in order.
+///
+/// It needs neither a function nor a copy of the old struct, and otherwise behaves like any other migration. In
+/// particular, it drops all stored fields that the program no longer has.
+///
+///     kvilt::migration<1>(kvilt::renamed("cents", "balance_cents"), kvilt::dropped("email"))
+template <std::uint32_t number, std::same_as<SchemaEdit>... More>
+Migration<number, std::vector<SchemaEdit>> migration(SchemaEdit edit, More... more) {
+    return {{std::move(edit), std::move(more)...}};
 }
 
 /// Creates a placeholder for all migrations up to `number`, so that their code can be deleted from the program.
@@ -148,8 +161,13 @@ Conversion conversion_by(Function function) {
             KVILT_TRY_ASSIGN(value, Result<New>(collections::call_with<Second>(function, decoded, transaction)));
             return std::string(Bytes(ValueBytes<New>(value)));
         };
-        return {number, typed::describe_value_type<Old>(), typed::shape_of<New>(), std::move(convert),
-                !std::is_void_v<Second>};
+        return {number,
+                typed::describe_value_type<Old>(),
+                typed::describe_value_type<New>(),
+                std::move(convert),
+                !std::is_void_v<Second>,
+                ValueCodec<Old>::schema,
+                std::is_same_v<Old, New>};
     }
 }
 
@@ -160,6 +178,11 @@ void add_function(Declaration& program, const Function& function) {
     if constexpr (number == 0) {
         program.conversions.push_back(collections::conversion_by<Value, S, 0>(function));
         program.assign_stages = assign_stages;
+    } else if constexpr (std::is_same_v<decltype(function.function), std::vector<SchemaEdit>>) {
+        static_assert(
+            typed::has_schema<Value>,
+            "kvilt: strings and types with a custom ValueCodec have no fields or enumerators for a migration to edit.");
+        program.conversions.push_back({.number = number, .edits = function.function});
     } else if constexpr (!std::is_null_pointer_v<decltype(function.function)>) {
         program.conversions.push_back(collections::conversion_by<Value, S, number>(function.function));
     }
@@ -188,6 +211,7 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     constexpr Capabilities shared{Capability::remote, Capability::fences};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
     (collections::add_function<Value, S>(program, functions), ...);
+    if constexpr (sizeof...(Functions) != 0) derive_edited_types(program);
     RowWork& work = opening.work;
     work.backend = erased;
     work.store = &backend;

@@ -512,6 +512,7 @@ private:
     static Result<collections::Declaration> describe(std::string_view name) {
         collections::Declaration program(name, "map");
         typed::append_key_shape<Key>(program.key);
+        typed::add_key_enums<Key>(program.add_key({}));
         typed::Part<Value>::shape(program.type);
         return program;
     }

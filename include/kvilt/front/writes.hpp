@@ -273,6 +273,12 @@ private:
             Result<bool> written = write(key, desired, Equals{Bytes(older)}, options);
             if (!written || *written) return written;
         }
+        if constexpr (requires { requires Codec::has_library_ticks; }) {
+            std::string foreign; // the value may have been written with another standard library
+            static_cast<void>(detail::view_value(backend(), key, {}, [&](Bytes bytes) { foreign = bytes; }));
+            if (const auto value = Codec::decode(foreign); value && Bytes(ValueBytes<Expected>(*value)) == expected)
+                return write(key, desired, Equals{Bytes(foreign)}, options);
+        }
         if constexpr (requires { Codec::decode(expected); }) {
             // Read the value to detect a type mismatch. Any other read error is ignored, because the comparison has
             // already failed and false is still the correct result.

@@ -1,5 +1,6 @@
 // Part of kvilt::compiled: the catalogue, schema changes, and the other type-independent parts of maps and tables.
 #include <kvilt/database/handle.hpp>
+#include <kvilt/detail/codec/enum_type.ipp>
 #include <kvilt/detail/codec/value_type.ipp>
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/collection.ipp>
@@ -12,6 +13,8 @@
 #include <kvilt/detail/collections/schema/catalogue_entry.ipp>
 #include <kvilt/detail/collections/schema/collections_in_use.ipp>
 #include <kvilt/detail/collections/schema/declaration.ipp>
+#include <kvilt/detail/collections/schema/edit_checks.ipp>
+#include <kvilt/detail/collections/schema/notes.ipp>
 #include <kvilt/detail/collections/schema/open.ipp>
 #include <kvilt/detail/collections/schema/rename_and_drop.ipp>
 #include <kvilt/detail/collections/schema/rewrite_rows.ipp>

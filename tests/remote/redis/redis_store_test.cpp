@@ -159,6 +159,7 @@ TEST_CASE("maps on Redis stay separate after the catalogue is evicted; older pro
     struct NotedOrder {
         std::int32_t cents = 0;
         std::string note{};
+        std::string user{};
     };
     auto older = Map<int, Order>::open(first, "orders").value();
     auto newer = Map<int, NotedOrder>::open(second, "orders").value();

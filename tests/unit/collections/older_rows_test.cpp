@@ -321,7 +321,7 @@ TEST_CASE("a read-only store reads its rows as a newer struct") {
 TEST_CASE_TEMPLATE("every surviving row is readable after any crash", S, SharedTree, MergedTrees) {
     struct Fourth { // unlike a third::Link, it does not record the type of the rows
         std::int64_t hits = 0;
-        double stars = 0;
+        bool starred = false;
     };
     for (std::uint64_t seed = 0; seed < 30; ++seed) {
         MemoryWorld world;
@@ -440,7 +440,7 @@ TEST_CASE("an index on a struct stays correct when the initializer of a field in
     auto shops = Zip2::open(store, "shops").value();
     const ZipShop<2> shop = shops.get(1).value().value();
     CHECK(shop.places.at(0).zip == 1);
-    CHECK(shop.office.zip == 2); // not indexed
+    CHECK(shop.office.zip == 1);
     shops.erase(1).value();
     CHECK(shops.verify() == 1U);
 }

@@ -227,6 +227,8 @@ TEST_CASE("an index on fields of any built-in type is maintained by a program th
         std::vector<std::string> tags{std::string("a\0b", 3), ""};
         std::optional<std::int64_t> maybe{};
         std::pair<Place, std::array<std::int8_t, 2>> nested{{}, {-1, 1}};
+        std::string name{};
+        std::int32_t cents = 0;
     };
     InMemory store;
     const auto indexed = Users<Wide, Index<&Wide::real, &Wide::small, &Wide::flag, &Wide::colour, &Wide::age>,
@@ -512,6 +514,8 @@ TEST_CASE("an older program preserves an unknown variant field and does not over
         std::int32_t id = 0;
         std::variant<std::int32_t, std::string> account{};
         std::string note{};
+        std::string name{};
+        std::int32_t cents = 0;
     };
     InMemory store;
     auto newer = ById<PayingUser>::open(store, "users").value();
@@ -568,7 +572,7 @@ TEST_CASE("catalogue I/O for one map does not grow with the number of maps") {
 TEST_CASE("a corrupt catalogue entry or row never causes a crash") {
     InMemory store;
     add_users(store, 1);
-    Users<TitledUser, UniqueIndex<&TitledUser::title, &TitledUser::cents>>::open(store, "users")
+    Users<NotedUser, UniqueIndex<&NotedUser::note, &NotedUser::cents>>::open(store, "users")
         .value()
         .put({0, "dr"})
         .value();

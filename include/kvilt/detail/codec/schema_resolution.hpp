@@ -8,6 +8,7 @@
 #include <kvilt/detail/codec/translation.hpp>
 
 #include <algorithm>
+#include <cstdlib>
 #include <map>
 #include <string>
 #include <tuple>
@@ -16,8 +17,8 @@
 
 namespace kvilt::typed {
 
-// Every rule keeps distinct values distinct, and converts them as a C++ programmer would expect. A change that no rule
-// covers is an error that names the field.
+// Every rule converts values as a C++ programmer would expect, and keeps them distinct, apart from times that are
+// less than a microsecond apart. A change that no rule covers is an error that names the field.
 class SchemaResolver {
     using Kind = SchemaNode::Kind;
     using Step = TranslationStep;
@@ -26,8 +27,26 @@ class SchemaResolver {
 public:
     // `newer` must have its field defaults set.
     Result<Translation> resolve(const SchemaTree& older, const SchemaTree& newer) {
-        KVILT_TRY_ASSIGN(first, part(older.root(), newer.root()));
+        return resolve(older.root(), newer.root());
+    }
+    Result<Translation> resolve(const SchemaPart& older, const SchemaPart& newer) {
+        KVILT_TRY_ASSIGN(first, part(older, newer));
         return Translation(std::move(steps_), first);
+    }
+
+    struct Match {
+        const SchemaNode* older;
+        const SchemaNode* newer;
+    };
+
+    // Returns the structs and enums that correspond to each other, or none if the types are incompatible. Unlike
+    // resolve(), it tolerates renamed fields everywhere.
+    static std::vector<Match> match(const SchemaTree& older, const SchemaTree& newer) {
+        std::vector<Match> matches;
+        SchemaResolver resolver;
+        resolver.matches_ = &matches;
+        if (!resolver.part(older.root(), newer.root())) matches.clear();
+        return matches;
     }
 
     // Whether the newer type lacks fields that the older one has.
@@ -43,7 +62,11 @@ private:
         ++levels_;
         auto step = from.bytes_min() == 0 && from.text == to.text ? Position(add({})) : type(from, to);
         --levels_;
-        return step;
+        if (matches_ != nullptr && from.text.starts_with("enum ") && to.text.starts_with("enum "))
+            matches_->push_back({from.type, to.type});
+        if (!step || !to.type->renumbering) return step;
+        return add(
+            {.kind = Step::Kind::renumber, .count = to.bytes_min(), .text = *to.type->renumbering, .parts = {*step}});
     }
 
     Position type(const SchemaPart& from, const SchemaPart& to) {
@@ -51,7 +74,7 @@ private:
         const SchemaNode& now = *to.type;
         if (now.kind == Kind::optional && old.kind != Kind::optional) return with_prefix("\1", from, now.parts[0]);
         if (now.kind == Kind::variant && old.kind != Kind::variant) return into_variant(from, to);
-        if (is_bytes(old) && is_bytes(now)) return add({.kind = Step::Kind::blob});
+        if (is_bytes(old) && is_bytes(now) && !have_like_elements(old, now)) return add({.kind = Step::Kind::blob});
         if (is_number(old) && is_number(now)) return number(from, to);
         if (old.kind == Kind::array && now.kind == Kind::sequence) return array_to_sequence(from, to);
         if (old.kind != now.kind && !(old.kind == Kind::set && now.kind == Kind::sequence)) return mismatch(from, to);
@@ -61,8 +84,7 @@ private:
             return add({.kind = Step::Kind::copy, .count = 1});
         case Kind::duration:
         case Kind::time:
-            if (old.parts[0].name != now.parts[0].name) return mismatch(from, to, " with a different unit");
-            return part(old.parts[0], now.parts[0]);
+            return time(from, to);
         case Kind::user:
             return from.text == to.text ? Position(add({.kind = Step::Kind::blob})) : mismatch(from, to);
         case Kind::optional:
@@ -96,6 +118,29 @@ private:
         const SchemaNode& element = *type.parts[0].type;
         return element.kind == Kind::character ||
                (element.kind == Kind::integer && element.bytes_min == 1 && !element.is_signed);
+    }
+
+    // Such sequences are resolved element by element, because their bytes may be enums.
+    static bool have_like_elements(const SchemaNode& old, const SchemaNode& now) {
+        return !old.parts.empty() && !now.parts.empty() && old.parts[0].type->kind == now.parts[0].type->kind;
+    }
+
+    static LibraryTicks ticks_of(const SchemaPart& count) {
+        if (!count.text.starts_with('i') || !count.name.contains('/')) return LibraryTicks::none;
+        const auto number_at = [&](std::size_t at) { return std::strtoll(count.name.data() + at, nullptr, 10); };
+        return library_ticks(number_at(0), number_at(count.name.find('/') + 1), count.bytes_min()); // a colon follows
+    }
+
+    Position time(const SchemaPart& from, const SchemaPart& to) {
+        const SchemaPart& old = from.type->parts[0];
+        const SchemaPart& now = to.type->parts[0];
+        const LibraryTicks source = ticks_of(old);
+        const LibraryTicks target = ticks_of(now);
+        if ((source == LibraryTicks::micro && target == LibraryTicks::nano) ||
+            (source == LibraryTicks::nano && target == LibraryTicks::micro && !in_key_) ||
+            (source == LibraryTicks::wide_days && target == LibraryTicks::narrow_days && old.name == now.name))
+            return add({.kind = Step::Kind::ticks, .count = static_cast<std::uint64_t>(target)});
+        return old.name == now.name ? part(old, now) : mismatch(from, to, " with a different unit");
     }
 
     static NumberFormat format_of(const SchemaNode& type) {
@@ -213,6 +258,7 @@ private:
             structs_.try_emplace({from.type, to.type, in_key_}, static_cast<std::uint32_t>(steps_.size()));
         const std::uint32_t place = known->second;
         if (!is_new) return place;
+        if (matches_ != nullptr) matches_->push_back({from.type, to.type});
         add({});
         KVILT_TRY_ASSIGN(step, members(from, to));
         steps_[place] = std::move(step);
@@ -224,7 +270,8 @@ private:
         const std::vector<SchemaPart>& now = to.type->parts;
         const std::vector<std::size_t> places = places_of(old, now);
         const auto kept = [&](std::size_t place) { return place < now.size(); };
-        if (!old.empty() && std::none_of(places.begin(), places.end(), kept))
+        const bool may_be_renamed = matches_ != nullptr && old.size() == now.size();
+        if (!old.empty() && !may_be_renamed && std::none_of(places.begin(), places.end(), kept))
             return refuse("was a struct, but none of its fields remain, so it appears to be a different type");
 
         std::vector<std::size_t> kept_places;
@@ -266,11 +313,14 @@ private:
         for (std::size_t n = first; n < end; ++n) {
             if (step.order[n] != none) continue;
             step.order[n] = static_cast<std::uint32_t>(step.parts.size());
-            add_part(step, add({.kind = Step::Kind::text, .text = type.defaults.at(n)}));
+            const std::uint32_t value = add({.kind = Step::Kind::text, .text = type.defaults.at(n)});
+            const bool is_lost = type.defaults[n].size() < type.parts[n].bytes_min();
+            add_part(step, is_lost ? add({.kind = Step::Kind::renumber, .parts = {value}}) : value); // no pairs: fails
         }
     }
 
     Result<void> drop(Step& step, const SchemaPart& member) {
+        if (matches_ != nullptr) return {};
         if (in_key_)
             return refuse("is a key or part of one, and has lost the field `" + std::string(member.name) +
                           "`: two keys could become equal");
@@ -316,7 +366,8 @@ private:
 
     std::vector<Step> steps_{};
     std::map<std::tuple<const SchemaNode*, const SchemaNode*, bool>, std::uint32_t> structs_{};
-    std::vector<std::string_view> path_{}; // the fields that enclose the current part
+    std::vector<std::string_view> path_{};  // the fields that enclose the current part
+    std::vector<Match>* matches_ = nullptr; // set only by match()
     std::size_t levels_ = 0;
     bool in_key_ = false;
     bool drops_fields_ = false;

@@ -56,7 +56,10 @@ struct SchemaNode {
     std::uint64_t count = 0; // the length of an array
     std::uint64_t bytes_min = 0;
     std::vector<SchemaPart> parts{};
-    std::vector<std::string> defaults{}; // the encoded default of each field: see value_type.hpp
+    // The encoded default of each field: see value_type.hpp. If one is too short for its field, values that lack the
+    // field cannot be translated.
+    std::vector<std::string> defaults{};
+    std::optional<std::string> renumbering{}; // for an enum: pairs of an old and a new number, encoded as this type
 };
 
 inline std::uint64_t SchemaPart::bytes_min() const noexcept { return text.starts_with('^') ? 1 : type->bytes_min; }
@@ -80,6 +83,8 @@ public:
     static Result<SchemaTree> parse(std::string text);
 
     const SchemaPart& root() const noexcept { return root_; }
+    // `node` must belong to this tree.
+    SchemaNode& edit(const SchemaNode& node) noexcept { return const_cast<SchemaNode&>(node); }
 
     // Takes the field defaults of all structs, in the order in which the structs start in the text.
     void set_defaults(std::vector<std::vector<std::string>> defaults) {

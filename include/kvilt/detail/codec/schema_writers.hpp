@@ -41,6 +41,9 @@ constexpr bool is_name_character(char c) noexcept {
 struct SchemaWriter {
     const OpenStruct* innermost = nullptr;
     bool contains_itself = false; // whether something refers to the outermost struct
+    // Sets of ValuePart<Time>::tick_bit: those that occur, and those to describe as another standard library would.
+    unsigned own_ticks = 0;
+    unsigned foreign_ticks = 0;
 
     // Returns 0 if the type is not one of the structs being written.
     constexpr std::size_t levels_up_to(const char* type) noexcept {

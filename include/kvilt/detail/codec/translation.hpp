@@ -2,6 +2,7 @@
 // docs/formats/typed.md
 #pragma once
 
+#include <kvilt/detail/codec/time.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/floats.hpp>
 
@@ -27,6 +28,8 @@ struct TranslationStep {
         copy,     // copies `count` bytes
         blob,     // copies a length-prefixed string
         number,   // reads a number in one format and writes it in another
+        ticks,    // reads 64 bits and converts them to the LibraryTicks `count`
+        renumber, // runs parts[0], and replaces the `count` bytes that it wrote, using the pairs in `text`
         text,     // reads nothing and writes `text`
         drop,     // runs parts[0] and discards its output
         all,      // runs all parts
@@ -52,7 +55,7 @@ class Translation {
 public:
     Translation(std::vector<TranslationStep> steps, std::uint32_t first) : steps_(std::move(steps)), first_(first) {}
 
-    // Returns false if `body` is not a valid value of the source type.
+    // Returns false if `body` is not a valid value of the source type, or if the target type cannot represent it.
     bool run(Bytes body, std::string& to) const {
         coding::Reader from(body);
         return run(first_, from, to, 0) && from.done();
@@ -78,6 +81,10 @@ private:
         case Step::Kind::number:
             convert(step, from, to);
             return from.ok();
+        case Step::Kind::ticks:
+            return ticks(static_cast<LibraryTicks>(step.count), from, to);
+        case Step::Kind::renumber:
+            return run(step.parts[0], from, to, calls) && renumber(step, to);
         case Step::Kind::text:
             to.append(step.text);
             return true;
@@ -142,6 +149,22 @@ private:
         for (std::uint64_t n = 0; n < count; ++n)
             if (!all(step, from, to, calls)) return false;
         return true;
+    }
+
+    static bool ticks(LibraryTicks target, coding::Reader& from, std::string& to) {
+        auto count = static_cast<std::int64_t>(from.fixed<std::uint64_t>());
+        if (!from.ok() || !convert_ticks(count, target)) return false;
+        to.append(reinterpret_cast<const char*>(&count), target == LibraryTicks::narrow_days ? 4 : 8);
+        return true;
+    }
+
+    static bool renumber(const Step& step, std::string& to) {
+        for (Bytes pairs = step.text; !pairs.empty(); pairs.remove_prefix(2 * step.count)) {
+            if (!to.ends_with(pairs.substr(0, step.count))) continue;
+            pairs.copy(to.data() + to.size() - step.count, step.count, step.count);
+            return true;
+        }
+        return false;
     }
 
     // The new format can represent every value of the old one.

@@ -33,6 +33,7 @@ namespace kvilt::typed {
 struct ValueReader : coding::Reader {
     ValueReader(Bytes from, Result<void>& to) noexcept : coding::Reader(from), status(to) {}
     Result<void>& status;
+    unsigned foreign_ticks = 0; // see SchemaWriter
 };
 
 // The codec of one part of a value:
@@ -96,6 +97,7 @@ struct ValuePart<T> {
 
     static constexpr void shape(auto& to) {
         if constexpr (std::is_enum_v<T>) {
+            if constexpr (requires { to.enums; }) to.template begin_enum<T>();
             to += "enum ";
             ValuePart<std::underlying_type_t<T>>::shape(to);
         } else if constexpr (is_bool<T>) {
@@ -142,18 +144,41 @@ struct ValuePart<std::string> {
 template <Time T>
 struct ValuePart<T> {
     using Count = ValuePart<CountOf<T>>;
-    static constexpr std::size_t bytes_min = Count::bytes_min;
+    static constexpr LibraryTicks ticks = std::signed_integral<CountOf<T>>
+                                              ? library_ticks(T::period::num, T::period::den, sizeof(CountOf<T>))
+                                              : LibraryTicks::none;
+    static constexpr unsigned tick_bit =
+        ticks == LibraryTicks::none ? 0 : (DurationLike<T> ? 16U : 1U) << static_cast<int>(ticks);
+    using ForeignCount = std::conditional_t<ticks == LibraryTicks::wide_days, std::int32_t, std::int64_t>;
+    static constexpr std::size_t bytes_min = ticks == LibraryTicks::wide_days ? sizeof(ForeignCount) : Count::bytes_min;
+
     static constexpr void shape(auto& to) {
+        bool is_foreign = false;
+        if constexpr (requires { to.own_ticks; }) {
+            to.own_ticks |= tick_bit;
+            is_foreign = (to.foreign_ticks & tick_bit) != 0;
+        }
+        constexpr std::size_t foreign_den = ticks == LibraryTicks::nano    ? 1'000'000
+                                            : ticks == LibraryTicks::micro ? 1'000'000'000
+                                                                           : 1;
         to += DurationLike<T> ? "duration(" : "time(";
         append_decimal(to, static_cast<std::size_t>(T::period::num));
         to += '/';
-        append_decimal(to, static_cast<std::size_t>(T::period::den));
+        append_decimal(to, is_foreign ? foreign_den : static_cast<std::size_t>(T::period::den));
         to += ':';
-        Count::shape(to);
+        is_foreign ? ValuePart<ForeignCount>::shape(to) : Count::shape(to);
         to += ')';
     }
     static void append(auto& to, const T& value) { Count::append(to, typed::count_of(value)); }
     static bool read(ValueReader& from, T& value) {
+        if constexpr (tick_bit != 0) {
+            if ((from.foreign_ticks & tick_bit) != 0) [[unlikely]] {
+                std::int64_t foreign = from_bits<ForeignCount>(from.template fixed<Bits<ForeignCount>>());
+                const bool fits = convert_ticks(foreign, ticks);
+                value = from_count<T>(static_cast<CountOf<T>>(foreign));
+                return fits && from.ok();
+            }
+        }
         CountOf<T> count{};
         const bool good = Count::read(from, count);
         value = from_count<T>(count);

@@ -1,8 +1,9 @@
-// Describes a value type for schema evolution: its schema, and the default of each field.
+// Describes a value type for schema evolution: its schema, the default of each field, and its enumerators.
 // docs/formats/typed.md
 #pragma once
 
 #include <kvilt/codec/value_codec.hpp>
+#include <kvilt/detail/codec/enum_type.hpp>
 
 #include <string>
 #include <vector>
@@ -13,6 +14,12 @@ namespace kvilt::typed {
 // defaults for fields that older rows lack.
 struct SchemaWithDefaults : SchemaText {
     std::vector<std::vector<std::string>> defaults{};
+    std::vector<EnumType> enums{}; // in the order of the text
+
+    template <class T>
+    void begin_enum() {
+        add_enum<T>(enums);
+    }
 
     template <class T>
     void begin_struct() {

@@ -4,6 +4,7 @@
 #include <kvilt/detail/collections/collection.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/core/assert.hpp>
 
@@ -75,6 +76,8 @@ KVILT_DECL Result<CatalogueEntry> declare(const CatalogueEntry& stored, const De
             entry.schemas[n].stage() < entry.stage())
             entry.discard_indexes([](const CatalogueIndex& index) { return index.state != IndexState::building; });
     disable_outgrown_indexes(entry, program);
+    KVILT_TRY(check_edits(stored, entry, program));
+    if (entry != stored) KVILT_TRY(add_notes(entry, program)); // otherwise, see record_notes()
     return entry;
 }
 

@@ -89,6 +89,7 @@ struct IndexList {
         [[maybe_unused]] const auto add = [&]<class One>(std::type_identity<One>) {
             CatalogueIndex& index = entry.add_index(One::unique);
             stored = One::template append_shape<Row>(index.members) && stored;
+            One::add_computed_enums(entry, index.members);
         };
         (add(std::type_identity<Indexes>()), ...);
         if (stored) return entry;

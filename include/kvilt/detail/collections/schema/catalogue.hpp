@@ -95,6 +95,9 @@ public:
     // when the key that holds its change feed position is erased.
     KVILT_DECL Result<bool> is_replica() const;
 
+    // Whether the store rejects all writes. Changes nothing.
+    KVILT_DECL bool is_read_only() const;
+
     // Syncs a sharded store. Otherwise a crash could preserve a row but lose its catalogue entry on another shard.
     KVILT_DECL Result<void> make_durable() const;
 

@@ -269,6 +269,11 @@ KVILT_DECL Result<bool> Catalogue::is_replica() const {
     return position.has_value();
 }
 
+KVILT_DECL bool Catalogue::is_read_only() const {
+    const Result<bool> swapped = calls_.swap(backend_, map_catalogue_key, "?", "?"); // no root has this value
+    return !swapped && swapped.error() == Errc::read_only;
+}
+
 inline void merge_into(std::vector<std::string>& names, const std::vector<std::string>& other) {
     for (const std::string& name : other)
         if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);
@@ -296,6 +301,9 @@ inline void merge_into(CatalogueEntry& entry, CatalogueEntry other) {
         else if (schema.state == SchemaState::live)
             entry.schemas[known].state = SchemaState::live;
     }
+    for (const CatalogueDefault& note : other.defaults)
+        if (std::find(entry.defaults.begin(), entry.defaults.end(), note) == entry.defaults.end())
+            entry.defaults.push_back(note);
 }
 
 template <class T>

@@ -67,6 +67,8 @@ struct CatalogueIndex {
 
 // The pinned default of an indexed field, used for rows that lack the field. All programs must compute the same index
 // entries, even if their default member initializers differ.
+//
+// If `field` starts with '#', this is a note instead: see notes.hpp. kvilt 0.7 to 0.14 preserve and ignore notes.
 struct CatalogueDefault {
     std::uint32_t migration = 0;
     std::string field{}; // the field's name, or its path if it is nested: see NestedField

@@ -2,6 +2,7 @@
 // docs/formats/typed.md
 #pragma once
 
+#include <kvilt/collections/schema_edit.hpp>
 #include <kvilt/detail/codec/value_type.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 
@@ -15,11 +16,23 @@ namespace kvilt::collections {
 // A user-supplied function that converts an older type to a newer one.
 struct Conversion {
     std::uint32_t number = 0; // the migration number, or 0 for an unnumbered conversion
-    typed::SchemaWithDefaults from;
-    std::string to;
+    typed::SchemaWithDefaults from{};
+    typed::SchemaWithDefaults to{};
     // Input and output are encoded by ValueCodec. `transaction` points to a Transaction if the function takes one.
-    std::function<Result<std::string>(Bytes value, void* transaction)> convert;
+    std::function<Result<std::string>(Bytes value, void* transaction)> convert{};
     bool takes_transaction = false;
+    std::uint32_t tag = 0;           // the schema hash that `convert` expects
+    bool keeps_type = false;         // the function takes and returns the same C++ type
+    std::vector<SchemaEdit> edits{}; // if there are any, derive_edited_types() sets `from`, `to` and `convert`
+
+    // Follows the name of a field in `from` that is not the stored field of that name, which an edit renames or drops.
+    static constexpr char reused_name_mark = '~';
+};
+
+// The enums in a key that is not made of fields of the row.
+struct KeyEnums {
+    std::string index{}; // the members of an index with a computed key, or empty for the key of a map
+    std::vector<typed::EnumType> enums{};
 };
 
 // A collection as one program declares it to open(). The special member functions are out of line, so that a
@@ -30,6 +43,7 @@ struct Declaration {
     KVILT_DECL ~Declaration();
 
     KVILT_DECL CatalogueIndex& add_index(bool unique);
+    KVILT_DECL std::vector<typed::EnumType>& add_key(std::string_view index);
 
     std::string name;
     std::string kind;
@@ -38,6 +52,7 @@ struct Declaration {
     std::vector<CatalogueIndex> indexes; // their numbers are not set
     std::uint32_t migration = 0;         // the highest migration number
     std::vector<Conversion> conversions;
+    std::vector<KeyEnums> key_enums;
     bool maintains_indexes = false; // the store can commit a row together with index entries
     bool is_shared = false;         // other processes may change the catalogue
     // Set only if the program declares unnumbered conversions (see conversion.hpp), so that other programs do not link

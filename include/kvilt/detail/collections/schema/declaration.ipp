@@ -16,6 +16,11 @@ KVILT_DECL CatalogueIndex& Declaration::add_index(bool unique) {
     return index;
 }
 
+KVILT_DECL std::vector<typed::EnumType>& Declaration::add_key(std::string_view index) {
+    key_enums.emplace_back().index = index;
+    return key_enums.back().enums;
+}
+
 KVILT_DECL std::string Declaration::signature() const {
     std::string text = type.text + '@' + std::to_string(migration);
     for (const CatalogueIndex& index : indexes) text.append(index.unique ? " unique " : " ").append(index.members);

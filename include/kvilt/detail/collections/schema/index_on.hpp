@@ -78,6 +78,14 @@ struct IndexOn {
         return stored;
     }
 
+    // The enums of stored fields are recorded with the row type instead.
+    static void add_computed_enums([[maybe_unused]] Declaration& program, [[maybe_unused]] const std::string& shape) {
+        if constexpr ((IsComputedKey<decltype(members)> || ...))
+            typed::add_key_enums<
+                std::tuple<std::conditional_t<IsComputedKey<decltype(members)>, IndexedTypeOf<members>, int>...>>(
+                program.add_key(shape));
+    }
+
     // Returns a row's only entry. `prefix` is the index's key prefix, and `row_key` excludes the table prefix. Entry
     // keys are built like row keys, so entries with the same first field land in the same shard.
     template <class Row>

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/open.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/core/assert.hpp>
@@ -214,6 +215,8 @@ private:
         if (!target) return named(target.error());
         auto history = SchemaHistory::open(*target, program_);
         if (!history) return named(history.error());
+        if (const auto unique = check_unique_fields(catalogue_, *target, *program_); !unique)
+            return named(unique.error());
         history_ = std::move(*history);
         return target;
     }
@@ -313,7 +316,7 @@ private:
         return failure(Errc::incompatible, operation(),
                        entry.name + " has keys of type " + entry.key + ", not " + program_->key +
                            ": the key type cannot change, because the encoded keys determine the order of the rows" +
-                           codec_advice(entry.key));
+                           codec_advice(entry.key) + key_advice(entry.key, program_->key));
     }
 
     // Returns true if nothing is left to do.
@@ -324,6 +327,8 @@ private:
             KVILT_TRY_ASSIGN(was_clean, one.clean_up(changes));
             if (!was_clean) return false;
         }
+        for (Opener& one : all)
+            if (!changes && !record_notes(one.catalogue_, one.stored_, *one.program_)) return false;
         Opener& first = all.front();
         if (!changes) // sync anyway, because another thread may have just written an entry
             KVILT_TRY(first.catalogue_.make_durable());
@@ -380,12 +385,13 @@ private:
             is_computed |= IndexedName(one.path).is_computed;
             if (const std::size_t at = one.path.find("[]"); at != std::string::npos) one.path.erase(at, 2);
         }
+        const auto defaults = effective_defaults(entry, *program_);
         for (const NestedField& field : nested_fields(*row)) {
             const auto is_it = [&](const NestedField& one) { return one.path == field.path; };
             if ((is_computed || std::any_of(indexed.begin(), indexed.end(), is_it)) &&
                 !pinned_default(entry, program_->migration, field.path, field.shape))
                 entry.defaults.push_back({program_->migration, field.path, std::string(field.shape),
-                                          program_->type.defaults[field.owner][field.position], true});
+                                          defaults[field.owner][field.position], true});
         }
     }
 

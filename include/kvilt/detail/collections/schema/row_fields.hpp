@@ -5,6 +5,7 @@
 
 #include <kvilt/detail/codec/key_parts.hpp>
 #include <kvilt/detail/codec/schema_resolution.hpp>
+#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -109,6 +110,15 @@ inline std::optional<std::string> translate_field(std::string_view from, Bytes v
     std::string translated;
     if (!translation || !translation->run(value, translated)) return std::nullopt;
     return translated;
+}
+
+// Returns the default that the catalogue has pinned for a field, encoded as `shape`. `path` is a NestedField::path.
+inline std::optional<std::string> pinned_default(const CatalogueEntry& entry, std::uint32_t migration,
+                                                 std::string_view path, std::string_view shape) {
+    for (const CatalogueDefault& one : entry.defaults)
+        if (one.migration == migration && one.field == path)
+            if (auto value = translate_field(one.shape, one.value, shape)) return value;
+    return std::nullopt;
 }
 
 // ---- values

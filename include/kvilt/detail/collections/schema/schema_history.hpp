@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/schema/declaration.hpp>
+#include <kvilt/detail/collections/schema/notes.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
 
 #include <functional>
@@ -16,15 +17,6 @@
 #include <vector>
 
 namespace kvilt::collections {
-
-// Returns the default that the catalogue has pinned for a field, encoded as `shape`. `path` is a NestedField::path.
-inline std::optional<std::string> pinned_default(const CatalogueEntry& entry, std::uint32_t migration,
-                                                 std::string_view path, std::string_view shape) {
-    for (const CatalogueDefault& one : entry.defaults)
-        if (one.migration == migration && one.field == path)
-            if (auto value = translate_field(one.shape, one.value, shape)) return value;
-    return std::nullopt;
-}
 
 // A stored row, split into its header and body.
 struct TaggedRow {
@@ -101,10 +93,7 @@ public:
             value.reserve(2 * stored.size()); // enough for most rows
             coding::append(value, route->target_tag);
             if (route == &*known_[own_].route) return std::move(value.append(body));
-            if (!route->translation.run(body, value))
-                return failure(Errc::corruption, "decode row",
-                               std::to_string(stored.size()) + " bytes are not a valid value of type " +
-                                   std::string(route->source.root().text));
+            if (!route->translation.run(body, value)) return untranslatable(*route, body);
             if (route->conversion == nullptr) {
                 if (route != found.route && key_) KVILT_TRY(check_key_stays(found, Bytes(value).substr(tag_bytes)));
                 return value;
@@ -169,6 +158,18 @@ private:
         return failure(Errc::incompatible, "open", std::move(why));
     }
 
+    std::unexpected<Error> untranslatable(const Route& route, Bytes body) const {
+        coding::Reader from(body);
+        if (ValueWalker(from).walk(route.source.root()) && from.done())
+            return failure(Errc::incompatible, "decode row",
+                           "a row of " + entry_.name +
+                               " has an enumerator or a time that this program's type cannot represent: convert it "
+                               "with a migration function that takes the old type");
+        return failure(Errc::corruption, "decode row",
+                       std::to_string(body.size() + tag_bytes) + " bytes are not a valid value of type " +
+                           std::string(route.source.root().text));
+    }
+
     std::size_t find(std::uint32_t tag) const noexcept {
         std::size_t n = known_.size();
         while (n > 0 && known_[n - 1].tag != tag) --n;
@@ -218,10 +219,12 @@ private:
             key_.emplace(std::move(key));
         }
         own_ = entry_.find_schema(present, program_->migration);
+        KVILT_TRY_ASSIGN(own, translation_target(entry_, entry_.schemas[own_].stage(), program_->type));
+        own_target_ = std::move(own.tree);
         for (const Conversion& conversion : program_->conversions) {
             CatalogueSchema result = entry_.schemas[own_];
             if (conversion.number != 0) result = {.migration = conversion.number};
-            KVILT_TRY_ASSIGN(route, route_from(result, conversion.to));
+            KVILT_TRY_ASSIGN(route, route_from(result, conversion.to.text, &conversion));
             onward_.push_back(std::move(route));
         }
         for (const CatalogueSchema& schema : entry_.schemas) {
@@ -245,20 +248,24 @@ private:
         return {};
     }
 
-    // Builds the route for values of type `shape` that are in the same stage as `schema`.
-    Result<Route> route_from(const CatalogueSchema& schema, const std::string& shape) const {
+    // Builds the route for values of type `shape` that are in the same stage as `schema`. They are results of
+    // `producer`, or stored rows if that is null.
+    Result<Route> route_from(const CatalogueSchema& schema, const std::string& shape,
+                             const Conversion* producer = nullptr) const {
         KVILT_TRY_ASSIGN(source, typed::SchemaTree::parse(shape));
         KVILT_TRY_ASSIGN(conversion, conversion_for(schema));
         const typed::SchemaWithDefaults& type = conversion == nullptr ? program_->type : conversion->from;
-        KVILT_TRY_ASSIGN(target, typed::SchemaTree::parse(type.text));
-        target.set_defaults(defaults_for(type, target, schema.migration));
+        const bool is_direct = conversion == nullptr && producer == nullptr;
+        KVILT_TRY_ASSIGN(target,
+                         is_direct ? Result<Outline>() : translation_target(entry_, schema.stage(), type, producer));
         typed::SchemaResolver resolver;
-        auto translation = resolver.resolve(source, target);
+        auto translation = resolver.resolve(source, is_direct ? own_target_ : target.tree);
         if (!translation)
             return refuse(translation.error().subject +
                           ": open it with a conversion function from the old type, which is " + shape);
         if (conversion != nullptr && resolver.drops_fields()) KVILT_TRY(check_nothing_bypasses(*conversion, shape));
-        return Route{std::move(source), std::move(*translation), tag_of(type.text), conversion,
+        return Route{std::move(source), std::move(*translation),
+                     conversion == nullptr ? tag_of(type.text) : conversion->tag, conversion,
                      conversion == nullptr && resolver.drops_fields()};
     }
 
@@ -266,8 +273,12 @@ private:
     // conversion function's argument type lacks a stored field, although the function's result type or the program's
     // type has it. The function never sees the stored value in that case, which is almost certainly a mistake.
     Result<void> check_nothing_bypasses(const Conversion& conversion, const std::string& shape) const {
-        const auto passed = field_paths(conversion.from.text);
-        auto wanted = field_paths(conversion.to);
+        std::set<std::string> passed;
+        for (std::string path : field_paths(conversion.from.text)) {
+            std::erase(path, Conversion::reused_name_mark);
+            passed.insert(std::move(path));
+        }
+        auto wanted = field_paths(conversion.to.text);
         wanted.merge(field_paths(program_->type.text));
         for (const std::string& path : field_paths(shape))
             if (!passed.contains(path) && wanted.contains(path))
@@ -275,16 +286,6 @@ private:
                               "conversion function takes " + conversion.from.text +
                               ": add that field to the argument type, keeping the existing fields");
         return {};
-    }
-
-    std::vector<std::vector<std::string>> defaults_for(const typed::SchemaWithDefaults& type,
-                                                       const typed::SchemaTree& tree, std::uint32_t migration) const {
-        std::vector<std::vector<std::string>> defaults = type.defaults;
-        if (entry_.defaults.empty() || !type.text.starts_with('{')) return defaults;
-        for (const NestedField& field : nested_fields(tree))
-            if (auto pinned = pinned_default(entry_, migration, field.path, field.shape))
-                defaults[field.owner][field.position] = std::move(*pinned);
-        return defaults;
     }
 
     // Returns nullptr if the schema is in the program's own stage.
@@ -327,6 +328,7 @@ private:
     CatalogueEntry entry_{};
     std::shared_ptr<const Declaration> program_{};
     std::size_t own_ = 0;                    // the position of the program's schema
+    typed::SchemaTree own_target_{};         // the program's type, with the recorded defaults
     std::vector<Known> known_{};             // parallel to entry_.schemas
     std::vector<Route> onward_{};            // one per conversion, starting from its result
     std::optional<typed::SchemaTree> key_{}; // set only for a table with conversions

@@ -1,0 +1,65 @@
+// Parses the compiler's spelling of an enum's values.
+#pragma once
+
+#include <kvilt/detail/codec/enum_type.hpp>
+
+namespace kvilt::typed {
+
+// Removes and returns the first identifier of `text`. Returns "" if there is none.
+inline std::string_view take_identifier(std::string_view& text) noexcept {
+    while (!text.empty() && !is_name_character(text.front())) text.remove_prefix(1);
+    std::size_t size = 0;
+    while (size < text.size() && is_name_character(text[size])) ++size;
+    return std::exchange(text, text.substr(size)).substr(0, size);
+}
+
+KVILT_DECL std::string_view EnumType::current_name(std::string_view recorded) const noexcept {
+    for (std::string_view rest = unstored; !rest.empty();)
+        if (take_identifier(rest) == recorded) return {};
+    for (std::string_view rest = renamed; !rest.empty();) {
+        const std::string_view before = take_identifier(rest);
+        const std::string_view after = take_identifier(rest);
+        if (before == recorded && !after.empty()) recorded = after;
+    }
+    return recorded;
+}
+
+// Returns the length of the first template argument in `text`.
+inline std::size_t argument_length(std::string_view text) noexcept {
+    std::size_t end = 0;
+    for (int depth = 0; end < text.size(); ++end) {
+        const char c = text[end];
+        if (c == '\'' && end + 2 < text.size()) end = text.find('\'', end + (text[end + 1] == '\\' ? 3 : 2));
+        if (end == text.npos) return text.size();
+        depth += int{c == '(' || c == '<' || c == '{'} - int{c == ')' || c == '>' || c == '}'};
+        if (depth < 0 || (depth == 0 && c == ',')) break;
+    }
+    return end;
+}
+
+// g++ writes "[with auto ...values = {Role::guest, (Role)1}]", and clang "[values = <Role::guest, (Role)1>]".
+KVILT_DECL void add_spelled_enum(std::vector<EnumType>& to, const SpelledEnum& spelled) {
+    EnumType& type = to.emplace_back();
+    type.name = spelled.name;
+    type.renamed = spelled.renamed;
+    type.unstored = spelled.unstored;
+    for (const std::string_view scope : {"{anonymous}::", "(anonymous namespace)::"})
+        for (std::size_t at = 0; (at = type.name.find(scope)) != std::string::npos;) type.name.erase(at, scope.size());
+    const std::size_t unused_bits = 64 - 8 * spelled.bytes;
+    std::size_t at = spelled.values.find("= ");
+    if (at == std::string::npos) return;
+    at += 3;
+    for (std::uint64_t n = 0; at < spelled.values.size(); ++n) {
+        const std::string_view value = spelled.values.substr(at, argument_length(spelled.values.substr(at)));
+        at += value.size() + 2;
+        const std::string_view name = last_identifier(value);
+        if (name.empty() || name[0] == '.' || (name[0] >= '0' && name[0] <= '9') || name == "true" || name == "false" ||
+            type.current_name(name).empty())
+            continue;
+        const std::uint64_t high = enum_candidate(n) << unused_bits;
+        const auto extended = static_cast<std::uint64_t>(static_cast<std::int64_t>(high) >> unused_bits);
+        type.enumerators.push_back({spelled.is_signed ? extended : high >> unused_bits, std::string(name)});
+    }
+}
+
+} // namespace kvilt::typed

@@ -1,0 +1,91 @@
+// The catalogue's record of defaults, enumerators and migrations, none of which is part of a schema's text.
+// docs/decisions/0079-edits-to-stored-types.md
+//
+// Invariants:
+//   1. Notes are only ever appended, and the first default that was noted for a field stays in force.
+//   2. A note about a row type names a schema of the same entry, and applies to that schema's stage. It reaches other
+//      types through SchemaResolver, so it follows a field wherever the field's values go.
+//   3. Notes are written together with a new schema. A missing note never prevents a read or a write.
+#pragma once
+
+#include <kvilt/detail/codec/schema_tree.hpp>
+#include <kvilt/detail/collections/schema/declaration.hpp>
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace kvilt::collections {
+
+// The values of CatalogueDefault::field that mark a note. No field has such a name.
+inline constexpr std::string_view defaults_note = "#defaults";
+inline constexpr std::string_view enumerators_note = "#enumerators";
+inline constexpr std::string_view key_enumerators_note = "#key";
+inline constexpr std::string_view migration_note = "#migration";
+
+using Enumerators = std::vector<typed::Enumerator>;
+
+// One part of a schema, at any depth.
+struct Place {
+    typed::SchemaPart part;
+    std::string path;               // "address.zip"; includes the name or position of an alternative or tuple element
+    const typed::SchemaNode* owner; // the struct that has this field, or nullptr if the part is not a field
+    std::size_t position;           // within the owner
+    const typed::EnumType* declared = nullptr; // set for an enum of the program
+    Enumerators recorded{};                    // the names under which its values were written
+    bool has_noted_default = false;
+};
+
+// A parsed schema with its parts in the order of the text.
+struct Outline {
+    typed::SchemaTree tree;
+    std::vector<Place> places{};
+
+    // Fails with Errc::corruption if `shape` is invalid. `enums` must outlive the result.
+    KVILT_DECL static Result<Outline> of(const std::string& shape, const std::vector<typed::EnumType>* enums = nullptr);
+
+    // Returns the first place with this type, or nullptr.
+    KVILT_DECL Place* find(const typed::SchemaNode* type) noexcept;
+    // Returns nullptr if the struct has no such field.
+    KVILT_DECL Place* field(const typed::SchemaNode* owner, std::string_view name) noexcept;
+
+    // Sets Place::recorded for the rows of a stage, or for the results of a conversion.
+    KVILT_DECL void recall_enumerators(const CatalogueEntry& entry, Stage stage);
+    KVILT_DECL void recall_enumerators(const Conversion& producer);
+};
+
+// Returns the enumerators that the notes with this kind, shape and migration have for the enum at `position`.
+KVILT_DECL Enumerators noted_enumerators(const CatalogueEntry& entry, const CatalogueDefault& like,
+                                         std::size_t position);
+
+// Returns an empty note for the enums of a key.
+KVILT_DECL CatalogueDefault note_for(const KeyEnums& key);
+KVILT_DECL CatalogueDefault note_for(const Conversion& migration);
+
+// A recorded enumerator, and a declared one that has taken its name or its number but not both.
+struct EnumConflict {
+    const typed::Enumerator* recorded = nullptr; // nullptr if there is no conflict
+    const typed::Enumerator* declared = nullptr;
+};
+
+// Prefers a conflict in which the number has changed.
+KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const typed::EnumType& declared);
+
+// Prepares `type` as the target of a translation: its defaults are those that rows of this stage have always had, and
+// enumerators whose numbers have changed are matched by name. The values come from `producer`, if it is not null.
+KVILT_DECL Result<Outline> translation_target(const CatalogueEntry& entry, Stage stage,
+                                              const typed::SchemaWithDefaults& type,
+                                              const Conversion* producer = nullptr);
+
+// Returns program.type.defaults, with the recorded defaults in place of the program's own.
+KVILT_DECL std::vector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
+                                                                    const Declaration& program);
+
+// Appends the notes that `entry` lacks. It must contain the program's schema.
+KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& program);
+
+} // namespace kvilt::collections
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/collections/schema/notes.ipp>
+#endif

@@ -1,0 +1,287 @@
+// Tests ordinary edits to stored types: each keeps the meaning of the rows, or is refused with a cure that works.
+#include <kvilt/codec/descending.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/table.hpp>
+
+#include <doctest/doctest.h>
+
+#include "edited_types.hpp"
+#include "world.hpp"
+#include <chrono>
+
+using namespace kvilt;
+using namespace collections_test;
+using namespace edited_types;
+
+namespace {
+
+// Row 1 of the map "m", or the error of open() or get().
+template <class Value, class S, class... Migrations>
+Result<Value> load(S& store, const Migrations&... migrations) {
+    KVILT_TRY_ASSIGN(map, Map<int, Value>::open(store, "m", migrations...));
+    KVILT_TRY_ASSIGN(row, map.get(1));
+    return row.value();
+}
+
+template <class S, class Value>
+void save(S& store, const Value& value) {
+    Map<int, Value>::open(store, "m").value().put(1, value).value();
+}
+
+template <class T>
+bool advises(const Result<T>& result, std::string_view advice) {
+    const bool holds = !result && result.error() == Errc::incompatible && result.error().subject.contains(advice);
+    if (!holds && !result) MESSAGE(result.error().message());
+    return holds;
+}
+
+template <class Row, class... Indexes>
+using Keyed = Table<Row, PrimaryKey<&Row::id>, Indexes...>;
+
+template <class Enum>
+Enum role_of(const Named& row) {
+    return static_cast<Enum>(row.id);
+}
+
+} // namespace
+
+TEST_CASE("a renamed field is refused until a migration keeps or erases its values") {
+    InMemory store;
+    save(store, Cents{1, "ann", 120});
+    const auto rename = migration<1>(renamed("cents", "balance"));
+    CHECK(advises(load<Balance>(store), R"(kvilt::migration<1>(kvilt::renamed("cents", "balance")))"));
+    CHECK(advises(load<Balance>(store), R"(kvilt::migration<1>(kvilt::dropped("cents")))"));
+    CHECK(advises(load<Balance>(store, migration<1>(renamed("cent", "balance"))), "`cents` is gone"));
+    CHECK(advises(load<Balance>(store, migration<1>(renamed("cents", "balanse"))), "`cents` is gone"));
+    CHECK(load<Balance>(store, migration<1>(renamed("a.cents", "balance"))).error() == Errc::invalid_argument);
+    CHECK(advises(load<Holder<Cents>>(store), "`value.cents` is new"));
+    CHECK(load<Cents>(store).value().cents == 120);
+    SUBCASE("kept") {
+        for (int run = 0; run < 2; ++run) CHECK(load<Balance>(store, rename).value().balance == 120);
+    }
+    SUBCASE("erased") { CHECK(load<Balance>(store, migration<1>(dropped("cents"))).value().balance == 0); }
+    SUBCASE("erased, and the name reused") {
+        CHECK(load<Cents>(store, migration<1>(dropped("cents"))).value().cents == 0);
+    }
+    SUBCASE("renamed twice") {
+        CHECK(load<Balance>(store, migration<1>(renamed("cents", "sum")), migration<2>(renamed("sum", "balance")))
+                  .value()
+                  .balance == 120);
+    }
+    SUBCASE("also renamed in an earlier migration function") {
+        const auto twice = migration<1>([](Balance row) { return row.balance *= 2, row; });
+        CHECK(advises(load<Balance>(store, twice), "kvilt::migration<2>(kvilt::renamed("));
+        CHECK(load<Balance>(store, twice, migration<2>(renamed("cents", "balance"))).value().balance == 240);
+    }
+    SUBCASE("removed by one version, and another field added by the next") {
+        CHECK(load<Named>(store));
+        CHECK(load<Balance>(store));
+    }
+}
+
+TEST_CASE("a rename is noticed inside containers and optionals and variants") {
+    InMemory store;
+    save(store, nest(Cents{1, "ann", 120}));
+    CHECK(advises(load<Nest<Balance>>(store), R"(renamed("Holder.value.cents", "Holder.value.balance"))"));
+    const auto rename = migration<1>(renamed("Holder.value.cents", "Holder.value.balance"));
+    CHECK(inside(load<Nest<Balance>>(store, rename).value()).balance == 120);
+}
+
+TEST_CASE("old rows keep the default that a field had when it was added") {
+    InMemory store;
+    SUBCASE("through an index build and a migration") {
+        Keyed<Named>::open(store, "t").value().put({1, "ann"}).value();
+        const auto first = Keyed<Profile<false>>::open(store, "t").value().get(1).value().value();
+        using Indexed = Keyed<Profile<true>, Index<&Profile<true>::is_public>>;
+        CHECK(Indexed::open(store, "t").value().by<&Profile<true>::is_public>(false).count().value() == 1);
+        const auto last = Indexed::open(store, "t", migration<1>(dropped("name"))).value().get(1).value().value();
+        CHECK(!last.is_public);
+        CHECK(last.created == first.created);
+    }
+    SUBCASE("in a variant whose alternatives move") {
+        save(store, nest(Named{1, "ann"}));
+        CHECK(!inside(load<Nest<Profile<false>>>(store).value()).is_public);
+        using Moved = std::variant<Holder<std::vector<std::optional<Profile<true>>>>, int>;
+        CHECK(!std::get<0>(load<Moved>(store).value()).value.at(0)->is_public);
+    }
+    SUBCASE("in an added struct that grows") {
+        struct Grown {
+            int extra = 7;
+            bool is_public = true;
+        };
+        save(store, Named{1, "ann"});
+        CHECK(load<Holder<Profile<false>>>(store).error() == Errc::incompatible); // `name` has moved
+        struct Settings {
+            bool is_public = false;
+        };
+        CHECK(load<Holder<Settings>>(store));
+        const Grown grown = load<Holder<Grown>>(store).value().value;
+        CHECK((!grown.is_public && grown.extra == 7));
+    }
+}
+
+TEST_CASE("an enumerator keeps its meaning") {
+    InMemory store;
+    save(store, Role::banned);
+    const auto renumber = migration<1>(renumbered());
+    CHECK(advises(load<Inserted>(store), "`banned` is stored as 1, but is now 2"));
+    CHECK(advises(load<Inserted>(store), "kvilt::migration<1>(kvilt::renumbered())"));
+    CHECK(advises(load<Inserted>(store, migration<1>(dropped("unrelated"))), "migration<2>(kvilt::renumbered())"));
+    CHECK(advises(load<Replaced>(store), R"(kvilt::renamed_enumerators<edited_types::Replaced> = "banned=admin";)"));
+    CHECK(advises(load<Replaced>(store, renumber), "cannot represent"));
+    SUBCASE("appended, renamed and rolled back") {
+        CHECK(load<Counted>(store).value() == Counted::banned);
+        CHECK(load<Explained>(store).value() == Explained::blocked);
+        CHECK(load<Counted>(store).value() == Counted::banned);
+        CHECK(load<Role>(store).value() == Role::banned);
+    }
+    SUBCASE("renumbered") {
+        for (int run = 0; run < 2; ++run) CHECK(load<Inserted>(store, renumber).value() == Inserted::banned);
+        CHECK(advises(load<Role>(store, renumber), "migration<2>"));
+    }
+    SUBCASE("converted by a function") {
+        CHECK(load<Replaced>(store, migration<1>([](Role) { return Replaced::guest; })).value() == Replaced::guest);
+    }
+    SUBCASE("renumbered after a function") {
+        const auto keep = migration<1>([](Role role) { return role; });
+        CHECK(advises(load<Inserted>(store, keep), "migration<2>"));
+        CHECK(load<Inserted>(store, keep, migration<2>(renumbered())).value() == Inserted::banned);
+    }
+}
+
+TEST_CASE("enumerators are checked in containers and keys and indexes") {
+    InMemory store;
+    const auto renumber = migration<1>(renumbered());
+    save(store, nest(std::vector{Role::banned}));
+    CHECK(advises(load<Nest<std::vector<Inserted>>>(store), "field `Holder.value`"));
+    CHECK(inside(load<Nest<std::vector<Inserted>>>(store, renumber).value()).at(0) == Inserted::banned);
+
+    CHECK(Map<std::pair<int, Descending<Role>>, std::string>::open(store, "keys"));
+    CHECK(advises(Map<std::pair<int, Descending<Inserted>>, std::string>::open(store, "keys"), "`banned = 1`"));
+
+    using Old = Holder<Role>;
+    using New = Holder<Inserted>;
+    CHECK(Table<Old, PrimaryKey<&Old::value, &Old::id>>::open(store, "primary"));
+    CHECK(advises(Table<New, PrimaryKey<&New::value, &New::id>>::open(store, "primary", renumber), "`banned = 1`"));
+    CHECK(advises(Table<Old, PrimaryKey<&Old::id, &Old::value>>::open(store, "primary"), "key type cannot change"));
+
+    Keyed<Old>::open(store, "t").value().put({1, Role::banned}).value();
+    CHECK(Keyed<Old, Index<&Old::value>>::open(store, "t"));
+    const auto table = Keyed<New, Index<&New::value>>::open(store, "t", renumber).value();
+    CHECK(table.by<&New::value>(Inserted::banned).count().value() == 1);
+
+    CHECK(Keyed<Named, Index<computed<"role", 1, role_of<Role>>>>::open(store, "computed"));
+    CHECK(advises(Keyed<Named, Index<computed<"role", 1, role_of<Inserted>>>>::open(store, "computed"),
+                  "raise the version"));
+}
+
+TEST_CASE("a migration from another branch does not pass for the one that was applied") {
+    InMemory store;
+    save(store, Named{1, "ann"});
+    CHECK(load<Cents>(store, migration<1>([](const Named& old) { return Cents{old.id, old.name, 5}; })));
+    const auto other = [](const Named& old) { return Holder<Role>{old.id}; };
+    CHECK(advises(load<Holder<Role>>(store, migration<1>(other)), "migration 1 was applied as"));
+    CHECK(advises(load<Cents>(store, migration<1>([](Cents row) { return row; })), "kvilt::migration<2>"));
+    CHECK(advises(load<Cents>(store, migration<1>(dropped("name"))), "kvilt::migration<2>"));
+    struct Grown {
+        int id = 0;
+        std::string name{};
+        std::int64_t cents = 0;
+        bool flag = false;
+    };
+    CHECK(load<Grown>(store, migration<1>([](const Named&) { return Grown(); })).value().cents == 5);
+    CHECK(load<Holder<Role>>(store, migration<1>(), migration<2>(other)));
+}
+
+TEST_CASE("a removed unique field is refused unless the program can only read") {
+    MemoryWorld world;
+    {
+        auto store = SharedTree::open("store", {}, world.environment()).value();
+        Keyed<Cents>::open(store, "t").value().put({1, "ann", 5}).value();
+        CHECK(Keyed<Cents, UniqueIndex<&Cents::name, &Cents::cents>>::open(store, "t"));
+        CHECK(advises(Keyed<Named>::open(store, "t"), R"(kvilt::migration<1>(kvilt::dropped("cents")))"));
+        CHECK(Keyed<Named>::open(store, "rolled back"));
+        CHECK(Keyed<Cents, UniqueIndex<&Cents::name, &Cents::cents>>::open(store, "rolled back"));
+        CHECK(Keyed<Named>::open(store, "rolled back"));
+    }
+    {
+        auto store = SharedTree::open("store", {.read_only = true}, world.environment()).value();
+        CHECK(Keyed<Named>::open(store, "t"));
+    }
+    auto store = SharedTree::open("store", {}, world.environment()).value();
+    auto table = Keyed<Named>::open(store, "t", migration<1>(dropped("cents"))).value();
+    for (const int id : {2, 3}) CHECK(table.put({id, "bob"}));
+}
+
+TEST_CASE("a store of an earlier release records its enumerators at the first open that can write") {
+    const auto save_without_notes = [](auto& store) {
+        save(store, Role::banned);
+        auto stored = collections::catalogue_of(store)->find("m").value();
+        auto entry = stored.entry;
+        entry.defaults.clear();
+        REQUIRE(collections::catalogue_of(store)->replace(stored, entry).value());
+    };
+    const auto has_notes = [](auto& store) {
+        return !collections::catalogue_of(store)->find("m")->entry.defaults.empty();
+    };
+    InMemory store({.memory_bytes_max = 1_MiB});
+    save_without_notes(store);
+    SUBCASE("a replica") {
+        const std::string marker = collections::catalogue_key(collections::replica_key_prefix, "");
+        detail::BackendAccess::backend(store).write(marker, Bytes("position"), Always(), {}).value();
+        store.put("position", "").value();
+        CHECK(load<Role>(store));
+        CHECK(!has_notes(store));
+        store.erase("position").value();
+        CHECK(load<Role>(store));
+        CHECK(advises(load<Inserted>(store), "`banned`"));
+    }
+    SUBCASE("a full store") {
+        for (int n = 0; store.put(std::to_string(n), std::string(40, 'x'));) ++n;
+        CHECK(Map<int, Role>::open(store, "m").value().erase(1));
+    }
+    SUBCASE("a read-only store") {
+        MemoryWorld world;
+        auto writer = SharedTree::open("store", {}, world.environment()).value();
+        save_without_notes(writer);
+        writer.close().value();
+        auto reader = SharedTree::open("store", {.read_only = true}, world.environment()).value();
+        CHECK(load<Role>(reader));
+    }
+}
+
+TEST_CASE("times are read with the ticks of either standard library") {
+    using namespace std::chrono;
+    using Gnu = std::pair<sys_time<nanoseconds>, std::vector<duration<std::int64_t, days::period>>>;
+    using Llvm = std::pair<sys_time<microseconds>, std::vector<duration<std::int32_t, days::period>>>;
+    const Llvm llvm{Llvm::first_type(-2us), {days(-3)}};
+    const Gnu gnu{Gnu::first_type(-2us), {days(-3)}};
+    InMemory store;
+    save(store, Gnu{gnu.first + 1ns, gnu.second});
+    CHECK((load<Llvm>(store).value() == llvm));
+    save(store, llvm);
+    CHECK((load<Gnu>(store).value() == gnu));
+    save(store, Llvm{Llvm::first_type::max(), {}});
+    CHECK((load<Gnu>(store).value().first == Gnu::first_type::max()));
+    save(store, Llvm{sys_days(year(9999) / 1 / 1), {}});
+    CHECK(advises(load<Gnu>(store), "cannot represent"));
+
+    store.put("raw", llvm).value();
+    CHECK((store.get<Gnu>("raw").value() == gnu));
+    CHECK(store.compare_and_set("raw", gnu, gnu).value());
+    CHECK((store.get<Llvm>("raw").value() == llvm));
+
+    using Fine = Holder<Gnu::first_type>;
+    using Coarse = Holder<Llvm::first_type>;
+    for (const int id : {1, 2}) {
+        Keyed<Fine, Index<&Fine::value>>::open(store, "t").value().put({id, gnu.first}).value();
+        CHECK(Keyed<Coarse, Index<&Coarse::value>>::open(store, "t")
+                  .value()
+                  .by<&Coarse::value>(llvm.first)
+                  .count()
+                  .value() == static_cast<unsigned>(id));
+    }
+    CHECK(Map<Gnu::first_type, std::string>::open(store, "keys"));
+    CHECK(advises(Map<Llvm::first_type, std::string>::open(store, "keys"),
+                  "std::chrono::sys_time<std::chrono::duration<std::int64_t, std::ratio<1,1000000000>>>"));
+}
