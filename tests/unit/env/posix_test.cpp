@@ -254,6 +254,10 @@ TEST_CASE("the system clock advances and the random source varies") {
 }
 
 TEST_CASE("will_need is passed to the kernel only if a page is not in memory") {
+    if (kvilt::detail::has_system_call_filter()) {
+        MESSAGE("skipped: mincore() is not used under a seccomp filter");
+        return;
+    }
     const auto page_bytes = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
     for (const std::size_t pages : std::initializer_list<std::size_t>{1, 2, 63, 64, 65, 100})
         for (const std::size_t missing : {std::size_t{0}, pages / 2, pages - 1}) {

@@ -6,11 +6,19 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#if !defined(__APPLE__)
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#endif
+
 namespace kvilt::detail {
 
 #if defined(__APPLE__)
 
 using PageStatus = char; // the element type of mincore()'s result
+
+inline bool has_system_call_filter() noexcept { return false; }
+inline long blocks_read_by_thread() noexcept { return 0; }
 
 // On macOS, fsync() leaves the data in the device's cache.
 inline int sync_all(int descriptor) noexcept {
@@ -28,6 +36,15 @@ inline int allocate(int, off_t) noexcept {
 #else
 
 using PageStatus = unsigned char;
+
+inline bool has_system_call_filter() noexcept { return ::prctl(PR_GET_SECCOMP, 0L, 0L, 0L, 0L) != 0; }
+
+// Counts the reads that the thread has submitted to devices, whether or not they have completed.
+inline long blocks_read_by_thread() noexcept {
+    rusage usage{};
+    ::getrusage(RUSAGE_THREAD, &usage);
+    return usage.ru_inblock;
+}
 
 inline int sync_all(int descriptor) noexcept { return ::fsync(descriptor); }
 inline int sync_data(int descriptor) noexcept { return ::fdatasync(descriptor); }

@@ -30,16 +30,15 @@ public:
             advice == Advice::dont_need ? round_up(offset, page_bytes) : offset & ~(page_bytes - 1);
         const std::size_t last = advice == Advice::dont_need ? end & ~(page_bytes - 1) : end;
         if (first >= last) return false;
-        if (advice == Advice::will_need && is_resident(first, last, page_bytes)) return false;
-        // Linux cuts a read request down to the device's read-ahead window, which is 128 KiB by default.
-        const std::size_t window = std::max<std::size_t>(128 << 10, page_bytes);
-        const std::size_t step = advice == Advice::will_need ? window : last - first;
-        for (std::size_t at = first; at < last; at += step)
-            ::madvise(data_ + at, std::min(step, last - at), flag_of(advice));
+        if (advice == Advice::will_need) return read_ahead(first, last, page_bytes);
+        ::madvise(data_ + first, last - first, flag_of(advice));
         return true;
     }
 
 private:
+    // Starts reading the range, and returns false if it was in memory already.
+    KVILT_DECL bool read_ahead(std::size_t first, std::size_t last, std::size_t page_bytes) const noexcept;
+
     // Whether the range appears to be in memory, judging by its first pages and, for a long range, its last page.
     // `first` must be page-aligned. The check costs a tenth as much as an unnecessary read-ahead.
     KVILT_DECL bool is_resident(std::size_t first, std::size_t last, std::size_t page_bytes) const noexcept;
