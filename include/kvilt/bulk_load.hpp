@@ -396,7 +396,8 @@ private:
     // ---- the worker, which writes one group while the caller fills the next
 
     // Hands `group` to the worker by swapping it with the group that the worker has finished. If the worker is
-    // busy, the call waits if `group` is sorted, and otherwise returns false.
+    // busy, the call waits if `group` is sorted, and otherwise returns false. It also returns false if there is no
+    // thread for the worker.
     bool hand_over(Group& group) {
         if constexpr (Threads::many) {
             if (group.in_order) wait_for_worker();
@@ -404,8 +405,8 @@ private:
             if (!lock || handed_.end != 0) return false;
             if (handed_error_) keep_error(std::unexpected(*handed_error_)); // after an error, `group` is discarded
             if (error_) return true;
-            if (!worker_)
-                worker_ = backend_->engine_at(0).disk().environment.executor->start([this] { write_handed(); });
+            Executor& executor = *backend_->engine_at(0).disk().environment.executor;
+            if (!detail::start_worker(worker_, executor, [this] { write_handed(); })) return false;
             std::swap(group, handed_);
         } else {
             return false;

@@ -2,9 +2,13 @@
 #pragma once
 
 #include <kvilt/core/duration.hpp>
+#include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
 
+#include <cerrno>
 #include <functional>
 #include <memory>
+#include <system_error>
 
 namespace kvilt {
 
@@ -36,6 +40,9 @@ public:
 
     /// Registers `task` and returns the worker that controls it. The task does not run until the worker is woken or a
     /// tick is due.
+    ///
+    /// If no thread is available, returns null or throws `std::system_error`. The store then does the work on its
+    /// callers' threads or, if the work is periodic, fails with Errc::io and `EAGAIN`.
     virtual std::unique_ptr<Worker> start(std::function<void()> task) = 0;
 
     /// Returns whether every worker runs by itself, in real time, regardless of what other workers are doing.
@@ -44,5 +51,21 @@ public:
     /// own; see replication::SlowDiskOptions. The default is false.
     virtual bool dedicates_threads() const noexcept { return false; }
 };
+
+/// @cond
+namespace detail {
+// Starts `worker` unless it is running already. The library calls Executor::start() only through this function.
+[[gnu::cold]] inline Result<void> start_worker(std::unique_ptr<Worker>& worker, Executor& executor,
+                                               std::function<void()> task) {
+    KVILT_TRY_BLOCK {
+        if (worker == nullptr) worker = executor.start(std::move(task));
+    }
+    KVILT_CATCH(const std::system_error&) {}
+    if (worker != nullptr) return {};
+    return failure(Errc::io, "start a background thread",
+                   "raise the limit on threads (TasksMax, pids.max or ulimit -u)", EAGAIN);
+}
+} // namespace detail
+/// @endcond
 
 } // namespace kvilt

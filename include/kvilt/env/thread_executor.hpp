@@ -9,6 +9,8 @@
 #include <condition_variable>
 #include <csignal>
 #include <mutex>
+#include <optional>
+#include <pthread.h>
 #include <thread>
 #include <utility>
 
@@ -16,22 +18,29 @@ namespace kvilt {
 
 /// @cond
 namespace detail {
-// Blocks all signals on the new thread, so that they are delivered to the program's own threads. Throws
-// std::system_error if the thread cannot be created.
-KVILT_DECL std::thread start_thread(std::function<void()> run);
+// Unlike std::thread, reports a failure to start without an exception, which would end a program that was compiled with
+// -fno-exceptions. A thread must be joined or detached exactly once.
+class Thread {
+public:
+    // Blocks all signals on the new thread, so that they are delivered to the program's own threads. Returns nothing if
+    // the thread cannot be created.
+    KVILT_DECL static std::optional<Thread> start(std::function<void()> run);
+
+    void join() const noexcept { ::pthread_join(handle_, nullptr); }
+    void detach() const noexcept { ::pthread_detach(handle_); }
+
+private:
+    pthread_t handle_{};
+};
 } // namespace detail
 /// @endcond
 
-/// A Worker that runs its task on a dedicated thread, with all signals blocked.
+/// A Worker that runs its task on a dedicated thread, with all signals blocked. ThreadExecutor creates it.
 ///
 /// The task must not destroy its own worker. An exception thrown by the task is ignored, and the next wake() runs the
 /// task again.
 class ThreadWorker final : public Worker {
 public:
-    /// Starts the thread, which sleeps until the worker is woken.
-    ///
-    /// @throws std::system_error The thread cannot be created.
-    explicit ThreadWorker(std::function<void()> task) : task_(std::move(task)), thread_(start()) {}
     KVILT_DECL ~ThreadWorker() override;
 
     KVILT_DECL void wake() override;
@@ -39,7 +48,9 @@ public:
     KVILT_DECL void tick_every(Duration interval) override;
 
 private:
-    KVILT_DECL std::thread start();
+    friend class ThreadExecutor;
+
+    explicit ThreadWorker(std::function<void()> task) : task_(std::move(task)) {}
 
     KVILT_DECL void run();
 
@@ -53,7 +64,7 @@ private:
     bool ticks_changed_ = false;
     std::chrono::microseconds interval_{0};
     std::function<void()> task_;
-    std::thread thread_; // must be declared last: the thread uses all other fields
+    std::optional<detail::Thread> thread_{};
 };
 
 /// The default Executor, which creates one ThreadWorker, and therefore one thread, per task.

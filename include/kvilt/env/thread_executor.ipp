@@ -11,7 +11,7 @@ KVILT_DECL ThreadWorker::~ThreadWorker() {
         stopped_ = true;
     }
     changed_.notify_one();
-    thread_.join();
+    if (thread_) thread_->join();
 }
 
 KVILT_DECL void ThreadWorker::wake() {
@@ -33,20 +33,24 @@ KVILT_DECL void ThreadWorker::tick_every(Duration interval) {
     changed_.notify_one();
 }
 
-KVILT_DECL std::thread detail::start_thread(std::function<void()> run) {
+KVILT_DECL std::optional<detail::Thread> detail::Thread::start(std::function<void()> run) {
+    auto* const task = new std::function<void()>(std::move(run));
+    const auto run_task = [](void* given) noexcept -> void* {
+        auto* const own = static_cast<std::function<void()>*>(given);
+        (*own)();
+        delete own;
+        return nullptr;
+    };
     sigset_t all;
     sigset_t before;
     sigfillset(&all); // no leading ::, because this is a macro on macOS
     ::pthread_sigmask(SIG_SETMASK, &all, &before);
-    struct Restore {
-        sigset_t* mask;
-        ~Restore() { ::pthread_sigmask(SIG_SETMASK, mask, nullptr); }
-    } const restore{&before};
-    return std::thread(std::move(run));
-}
-
-KVILT_DECL std::thread ThreadWorker::start() {
-    return detail::start_thread([this] { run(); });
+    Thread thread;
+    const int error = ::pthread_create(&thread.handle_, nullptr, run_task, task);
+    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+    if (error == 0) return thread;
+    delete task;
+    return std::nullopt;
 }
 
 KVILT_DECL void ThreadWorker::run() {
@@ -75,7 +79,11 @@ KVILT_DECL bool ThreadWorker::wait(std::unique_lock<std::mutex>& lock) {
 }
 
 KVILT_DECL std::unique_ptr<Worker> ThreadExecutor::start(std::function<void()> task) {
-    return std::unique_ptr<Worker>(new ThreadWorker(std::move(task)));
+    auto* const worker = new ThreadWorker(std::move(task));
+    std::unique_ptr<Worker> owner(worker);
+    worker->thread_ = detail::Thread::start([worker] { worker->run(); });
+    if (!worker->thread_) return nullptr;
+    return owner;
 }
 
 } // namespace kvilt

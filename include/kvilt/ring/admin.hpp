@@ -297,11 +297,13 @@ public:
     /// Calling this again replaces the schedule, and an interval of zero stops the thread. It compiles only for on-disk
     /// rings with `threads::Many`.
     ///
-    /// @throws Exception With `Errc::closed` if the store has been closed.
-    void maintain_every(Duration interval, const MaintainOptions& options = {}) {
+    /// @retval Errc::io The thread cannot be created (`EAGAIN`). The previous schedule stays in effect.
+    /// @retval Errc::closed The store has been closed.
+    [[nodiscard]] Result<void> maintain_every(Duration interval, const MaintainOptions& options = {}) {
         static_assert(Ring::Threads::many && Ring::P::on_disk, "kvilt: maintain_every() requires an on-disk ring with "
                                                                "threads::Many. Call maintain() periodically instead.");
-        cluster_->scheduler().run_every(interval, options);
+        KVILT_TRY(cluster_.check());
+        return cluster_->scheduler().run_every(interval, options);
     }
 
     /// Verifies the checksums of all data on every running node, and rebuilds the nodes that are damaged.

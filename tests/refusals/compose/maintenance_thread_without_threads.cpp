@@ -6,5 +6,5 @@ using namespace kvilt;
 
 void refused(assemble<memtable::Art<>, log::Mapped, partition::ScatterGather<partition::Ring<>>,
                       replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>& store) {
-    store.cluster().maintain_every(1s);
+    store.cluster().maintain_every(1s).value();
 }

@@ -72,7 +72,7 @@ TEST_CASE("a ring's background thread restarts crashed nodes and runs anti-entro
         return std::all_of(nodes.begin(), nodes.end(), [](const NodeStatus& node) { return node.is_up; });
     };
     const MaintainOptions maintenance{.compare_every = 0s, .check_every = 0s};
-    ring.cluster().maintain_every(100us, maintenance);
+    ring.cluster().maintain_every(100us, maintenance).value();
     std::atomic<int> running{clients};
     std::atomic<int> wrong{0};
     std::vector<std::jthread> threads;

@@ -85,7 +85,7 @@ public:
         return start(std::move(state));
     }
 
-    // Used by the router to construct shards; the router then calls expiry().start(). All other callers use open().
+    // Used by the router to construct shards; the router then calls start_timers(). All other callers use open().
     explicit Engine(std::unique_ptr<State<P>> state)
         : state_(std::move(state)), writer_(*state_), maintenance_(*state_, writer_), reader_(*state_),
           expiry_(*state_, writer_, maintenance_) {
@@ -93,6 +93,12 @@ public:
     }
     Engine(const Engine&) = delete;
     Engine& operator=(const Engine&) = delete;
+
+    // Fails if periodic work needs a thread and none can be created.
+    Result<void> start_timers() {
+        if constexpr (expires) KVILT_TRY(expiry_.start());
+        return maintenance_.start_timer();
+    }
 
     // ---- writing
 
@@ -697,10 +703,10 @@ private:
                            std::string(P::LogKind::name));
     }
 
-    static std::unique_ptr<Engine> start(std::unique_ptr<State<P>> state) {
+    static Result<std::unique_ptr<Engine>> start(std::unique_ptr<State<P>> state) {
         static_assert(Backend<Engine>);
         auto engine = std::make_unique<Engine>(std::move(state));
-        if constexpr (expires) engine->expiry().start();
+        KVILT_TRY(engine->start_timers());
         return engine;
     }
 

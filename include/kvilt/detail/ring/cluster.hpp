@@ -85,7 +85,7 @@ public:
                 KVILT_TRY(cluster->begin_generation());
             }
         if constexpr (isolates_disks<Ring>)
-            if (cluster->nodes_.supervisor() != nullptr) cluster->scheduler().start_healing();
+            if (cluster->nodes_.supervisor() != nullptr) KVILT_TRY(cluster->scheduler().start_healing());
         return cluster;
     }
 
@@ -682,7 +682,7 @@ private:
             replication::SlowDiskOptions options;
             if constexpr (requires { options_.replication.slow_disks; }) options = options_.replication.slow_disks;
             KVILT_TRY_ASSIGN(disks, opening_.isolate_disks(options));
-            nodes_.isolate(std::move(disks), *environment_.executor, options);
+            KVILT_TRY(nodes_.isolate(std::move(disks), *environment_.executor, options));
         }
         return {};
     }

@@ -31,11 +31,11 @@ inline std::vector<Result<void>> in_parallel(Executor* executor, std::size_t cou
         std::vector<std::unique_ptr<Worker>> helpers;
         KVILT_TRY_BLOCK {
             while (executor != nullptr && helpers.size() + 1 < std::min(count, threads_max)) {
-                helpers.push_back(executor->start(work));
+                if (!kvilt::detail::start_worker(helpers.emplace_back(), *executor, work)) break;
                 helpers.back()->wake();
             }
         }
-        KVILT_CATCH(...) { // out of threads or memory: continue with fewer helpers
+        KVILT_CATCH(...) { // out of memory: continue with fewer helpers
         }
         work();
     } // waits for the helpers

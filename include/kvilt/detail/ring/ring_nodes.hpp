@@ -64,14 +64,16 @@ public:
     // ---- isolation of slow disks
 
     // Gives every node a queue, and starts the supervisor. Call this before any node starts.
-    void isolate(std::shared_ptr<NodeDisks> disks, Executor& executor, const replication::SlowDiskOptions& options)
+    Result<void> isolate(std::shared_ptr<NodeDisks> disks, Executor& executor,
+                         const replication::SlowDiskOptions& options)
         requires isolates_disks<Ring>
     {
-        isolation_ = std::make_unique<Isolation>(std::move(disks), executor, network_, options);
+        isolation_ = std::make_unique<Isolation>(std::move(disks), network_, options);
         network_.set_concurrent();
         gate_.set_observer(*this);
         const auto paused = supervisor()->pause();
         for (std::uint32_t number = 0; number < slots_.size(); ++number) isolate_slot(NodeId{number});
+        return supervisor()->start(executor);
     }
 
     // These are null unless the ring isolates its disks.
@@ -147,10 +149,10 @@ private:
     using SlotBase = typename NodeSlot<Ring>::Base; // so that all rings share the type of `slots_`
 
     struct Isolation {
-        Isolation(std::shared_ptr<NodeDisks> of_nodes, Executor& executor,
-                  const kvilt::detail::InProcessNetwork& network, const replication::SlowDiskOptions& chosen)
+        Isolation(std::shared_ptr<NodeDisks> of_nodes, const kvilt::detail::InProcessNetwork& network,
+                  const replication::SlowDiskOptions& chosen)
             : options(chosen), disks(std::move(of_nodes)), timers(to_us(options.request_timeout)),
-              supervisor(executor, *disks, network, options) {}
+              supervisor(*disks, network, options) {}
 
         replication::SlowDiskOptions options;
         std::shared_ptr<NodeDisks> disks;

@@ -331,11 +331,11 @@ private:
         return {at.snapshot != nullptr ? &(*at.snapshot)[shard] : nullptr};
     }
 
-    static std::unique_ptr<Router> start(Map map, std::vector<std::unique_ptr<Engine>> shards, StoreDirectory disk) {
+    static Result<std::unique_ptr<Router>> start(Map map, std::vector<std::unique_ptr<Engine>> shards,
+                                                 StoreDirectory disk) {
         static_assert(Backend<Router>);
         auto router = std::make_unique<Router>(std::move(map), std::move(shards), std::move(disk));
-        if constexpr (expires)
-            for (auto& shard : router->shards_) shard->expiry().start();
+        for (auto& shard : router->shards_) KVILT_TRY(shard->start_timers());
         return router;
     }
     void stop_expiry() noexcept {

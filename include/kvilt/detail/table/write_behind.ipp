@@ -7,11 +7,11 @@ namespace kvilt::table_file {
 
 KVILT_DECL Result<void> WriteBehind::write(File& file, std::uint64_t offset, std::vector<Page>& pages,
                                            std::size_t count) {
-    if (worker_ == nullptr)
-        worker_ = executor_.start([this] {
-            const std::lock_guard lock(mutex_);
-            write_piece();
-        });
+    // Without a thread, the next call of finish() writes the piece.
+    const Result<void> started = kvilt::detail::start_worker(worker_, executor_, [this] {
+        const std::lock_guard lock(mutex_);
+        write_piece();
+    });
     {
         const std::lock_guard lock(mutex_); // blocks while the worker is writing
         KVILT_TRY(finish());
@@ -20,7 +20,7 @@ KVILT_DECL Result<void> WriteBehind::write(File& file, std::uint64_t offset, std
         offset_ = offset;
         count_ = count;
     }
-    worker_->wake();
+    if (started) worker_->wake();
     return {};
 }
 

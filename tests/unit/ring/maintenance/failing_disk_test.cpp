@@ -231,7 +231,7 @@ TEST_CASE("close() does not wait for a rebuild and the rebuild resumes on reopen
             begun.store(true);
             while (!closing.load()) std::this_thread::yield(); // the rebuild gets no further until then
         });
-        store.cluster().maintain_every(1ms, {.rebuild_after = 0s});
+        store.cluster().maintain_every(1ms, {.rebuild_after = 0s}).value();
         while (!begun.load()) std::this_thread::yield();
         store.close().value();
         world.on_call({});

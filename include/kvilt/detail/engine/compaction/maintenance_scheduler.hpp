@@ -54,8 +54,9 @@ struct BoundTask {
 //    itself if it can take the maintainer lock. Writers slow down as they approach that point, so it is rarely reached.
 // 5. A failed slice changes no data. Its error is kept for last_error(), and the next slice retries the work.
 // 6. Closing the store abandons unfinished jobs instead of waiting for them.
-// 7. If the previous process only read the store, the worker starts on the first wake() instead of on open. If its
-//    thread cannot be created then, the error is kept for last_error(), and the next wake() tries again.
+// 7. If the previous process only read the store, the worker starts on the first wake() instead of on open.
+// 8. While the worker's thread cannot be created, writers run the slices, last_error() reports the reason, and each
+//    wake() tries again.
 template <class P>
 class MaintenanceScheduler {
 public:
@@ -69,16 +70,17 @@ public:
     void start() {
         catch_up();
         if constexpr (has_worker) {
-            if (state_.disk.manifest->kept())
-                worker_deferred_.store(true);
-            else
-                worker_ = start_worker<&MaintenanceScheduler::work>();
-            if constexpr (P::durable)
-                if (state_.options.log.sync == Sync::interval) {
-                    timer_ = start_worker<&MaintenanceScheduler::sync_now>();
-                    timer_->tick_every(state_.options.log.sync_interval);
-                }
+            worker_deferred_.store(true);
+            if (!state_.disk.manifest->kept()) start_deferred_worker();
         }
+    }
+    Result<void> start_timer() {
+        if constexpr (has_worker && P::durable)
+            if (state_.options.log.sync == Sync::interval && !state_.options.read_only) {
+                KVILT_TRY(start_worker<&MaintenanceScheduler::sync_now>(timer_));
+                timer_->tick_every(state_.options.log.sync_interval);
+            }
+        return {};
     }
     void stop() {
         stopping_.store(true);
@@ -191,6 +193,7 @@ public:
                 return;
             if constexpr (has_worker) {
                 wake();
+                if (worker_deferred_.load()) work_without_worker();
                 if (state_.freeing_lags.load(std::memory_order_relaxed) && !State<P>::must_not_wait()) {
                     note_stall();
                     [[maybe_unused]] const Stall<P> stall(state_, StallCause::cleaning_behind);
@@ -366,7 +369,8 @@ private:
                 // Without a worker, a small memtable may fill up again before every slice, which would starve
                 // compaction.
                 constexpr std::uint64_t debt_max = 8;
-                if (has_worker || !flushed || maintainer_.flush_due() || debt_in_memtables() < debt_max) return true;
+                const bool on_worker = has_worker && !worker_deferred_.load();
+                if (on_worker || !flushed || maintainer_.flush_due() || debt_in_memtables() < debt_max) return true;
             }
             if (stopping_.load()) return false; // do not delay closing; the compaction is picked again later
             if (excess > 0) KVILT_TRY(maintainer_.compact_for_space(false));
@@ -415,13 +419,13 @@ private:
     }
 
     template <auto task>
-    std::unique_ptr<Worker> start_worker() {
+    Result<void> start_worker(std::unique_ptr<Worker>& worker) {
         const auto run = [](void* context) {
             auto& self = *static_cast<MaintenanceScheduler*>(context);
             (self.*task)();
             self.report_events();
         };
-        return state_.disk.environment.executor->start(BoundTask{run, this});
+        return detail::start_worker(worker, *state_.disk.environment.executor, BoundTask{run, this});
     }
 
     // Returns whether the worker has started. Any thread may call this, so worker_ must not be read until
@@ -429,11 +433,22 @@ private:
     [[gnu::noinline]] bool start_deferred_worker() noexcept {
         const detail::MutexLock lock(error_mutex_);
         KVILT_TRY_BLOCK {
-            if (worker_deferred_.load()) worker_ = start_worker<&MaintenanceScheduler::work>();
-            worker_deferred_.store(false);
+            if (!worker_deferred_.load()) return true;
+            if (auto started = start_worker<&MaintenanceScheduler::work>(worker_))
+                worker_deferred_.store(false);
+            else
+                last_error_ = std::move(started).error();
         }
-        KVILT_CATCH(...) { last_error_ = Error{Errc::io, EAGAIN, "start the background thread"}; }
+        KVILT_CATCH(...) { last_error_ = Error{Errc::io, ENOMEM, "start a background thread"}; }
         return !worker_deferred_.load();
+    }
+
+    // See invariant 8.
+    [[gnu::cold, gnu::noinline]] void work_without_worker() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+        if (State<P>::must_not_wait()) return;
+        [[maybe_unused]] const Stall<P> stall(state_, StallCause::maintenance);
+        if (const auto more = slice(slice_for_debt()); !more) record_result(more);
+        if constexpr (P::durable) state_.log->remove_freed();
     }
 
     // Called by background threads while they hold no locks.

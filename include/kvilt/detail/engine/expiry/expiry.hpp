@@ -14,7 +14,6 @@
 #include <cerrno>
 #include <memory>
 #include <string>
-#include <system_error>
 #include <utility>
 
 namespace kvilt::engine {
@@ -62,15 +61,16 @@ public:
         : state_(state), writer_(writer), maintenance_(maintenance) {}
 
     // Must be called after all shards have joined their ShardGroup, because cleaning one shard syncs the others.
-    void start() {
+    Result<void> start() {
         if constexpr (P::on_disk) {
-            if (state_.options.read_only) return;
+            if (state_.options.read_only) return {};
             // Recovery counts expired records as live data, so drop them now.
             if (make_room()) maintenance_.catch_up();
         }
         // A store without TTLs saves the thread until enable(). Shards cannot, because only the first one sees that
         // call.
-        if (enabled() || state_.shard_group != nullptr) start_timer();
+        if (enabled() || state_.shard_group != nullptr) return start_timer();
+        return {};
     }
     void stop() noexcept { timer_.reset(); }
 
@@ -86,8 +86,7 @@ public:
             KVILT_TRY(state_.health.check_writable());
             const detail::MutexLock lock(state_.maintainer);
             if (enabled()) return {};
-            KVILT_TRY_BLOCK { start_timer(); }
-            KVILT_CATCH(const std::system_error&) { return failure(Errc::io, "start the TTL thread", {}, EAGAIN); }
+            KVILT_TRY(start_timer());
             KVILT_TRY(clock().create_file(*state_.disk.environment.files, state_.disk.directory));
             ManifestState next = state_.manifest().state();
             next.formats.emplace_back(expiry_format, "1");
@@ -142,11 +141,12 @@ private:
 
     Clock& clock() const noexcept { return state_.snapshots.clock(); }
 
-    void start_timer() {
+    Result<void> start_timer() {
         if constexpr (has_timer) {
-            if (timer_ == nullptr) timer_ = state_.disk.environment.executor->start([this] { tick(); });
+            KVILT_TRY(detail::start_worker(timer_, *state_.disk.environment.executor, [this] { tick(); }));
             timer_->tick_every(tick_interval);
         }
+        return {};
     }
 
     void tick() {

@@ -10,7 +10,6 @@
 
 #include <poll.h>
 #include <span>
-#include <system_error>
 
 namespace kvilt::remote::redis {
 
@@ -156,13 +155,11 @@ private:
           cluster_(std::move(endpoints), std::move(access), options.identity_check) {}
 
     Result<void> start_refreshing(std::chrono::milliseconds interval) {
-        KVILT_TRY_BLOCK {
-            refresher_.emplace([this] {
-                constexpr std::chrono::seconds refresh_max(2); // short, because close() waits for the refresh
-                static_cast<void>(cluster_.refresh(cluster_.version(), TimeLimit(refresh_max)));
-            });
-        }
-        KVILT_CATCH(const std::system_error&) {
+        refresher_ = ThreadExecutor().start([this] {
+            constexpr std::chrono::seconds refresh_max(2); // short, because close() waits for the refresh
+            static_cast<void>(cluster_.refresh(cluster_.version(), TimeLimit(refresh_max)));
+        });
+        if (refresher_ == nullptr) {
             return failure(Errc::io, "open store",
                            "cannot start the thread that refreshes the slot map: set .refresh_interval to 0", EAGAIN);
         }
@@ -285,7 +282,7 @@ private:
     std::atomic<std::uint64_t> redirections_{0};
     std::atomic<std::uint64_t> errors_{0};
     std::atomic<std::uint64_t> time_us_{0};
-    std::optional<ThreadWorker> refresher_{}; // declared last, because its thread uses cluster_
+    std::unique_ptr<Worker> refresher_{}; // declared last, because its thread uses cluster_
 };
 
 } // namespace kvilt::remote::redis

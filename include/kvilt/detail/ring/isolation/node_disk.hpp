@@ -157,10 +157,10 @@ public:
         const bool is_stuck = !calls_.empty();
         stopping_ = true;
         probe_target_.reset();
-        std::vector<std::thread> threads = std::move(threads_);
+        std::vector<kvilt::detail::Thread> threads = std::move(threads_);
         lock.unlock();
         work_.notify_all();
-        for (std::thread& thread : threads) is_stuck ? thread.detach() : thread.join();
+        for (kvilt::detail::Thread& thread : threads) is_stuck ? thread.detach() : thread.join();
     }
 
 private:
@@ -196,7 +196,8 @@ private:
         if (waiting_.size() >= idle_threads_ && threads_.size() < threads_max) {
             KVILT_TRY_BLOCK {
                 threads_.reserve(threads_max);
-                threads_.push_back(kvilt::detail::start_thread([self = shared_from_this()] { self->work(); }));
+                if (const auto thread = kvilt::detail::Thread::start([self = shared_from_this()] { self->work(); }))
+                    threads_.push_back(*thread);
             }
             KVILT_CATCH(...) {} // the existing threads take the call
         }
@@ -283,7 +284,7 @@ private:
     std::condition_variable idle_{};
     std::deque<std::shared_ptr<Call>> waiting_{};
     std::vector<std::shared_ptr<Call>> calls_{}; // waiting or running
-    std::vector<std::thread> threads_{};
+    std::vector<kvilt::detail::Thread> threads_{};
     std::size_t idle_threads_ = 0;
     bool stopping_ = false;
     std::unique_ptr<DirectoryLock> parked_lock_{};

@@ -39,7 +39,7 @@ public:
             stopping_ = true;
         }
         work_.notify_all();
-        for (std::thread& thread : threads_) thread.join();
+        for (kvilt::detail::Thread& thread : threads_) thread.join();
     }
 
     // Whether a direct call could overtake a request that has not been applied yet.
@@ -145,7 +145,9 @@ private:
         KVILT_TRY_BLOCK {
             threads_.reserve(threads_max);
             running_.reserve(threads_max);
-            threads_.push_back(kvilt::detail::start_thread([this] { work(); }));
+            const auto thread = kvilt::detail::Thread::start([this] { work(); });
+            if (!thread) return false;
+            threads_.push_back(*thread);
         }
         KVILT_CATCH(...) { return false; }
         return true;
@@ -194,7 +196,7 @@ private:
     std::uint64_t last_number_ = 0;
     bool turn_is_taken_ = false;
     bool stopping_ = false;
-    std::vector<std::thread> threads_{};
+    std::vector<kvilt::detail::Thread> threads_{};
 };
 
 } // namespace kvilt::cluster

@@ -29,10 +29,14 @@ class Supervisor {
     };
 
 public:
-    Supervisor(Executor& executor, NodeDisks& disks, const kvilt::detail::InProcessNetwork& network,
+    Supervisor(NodeDisks& disks, const kvilt::detail::InProcessNetwork& network,
                const replication::SlowDiskOptions& options)
-        : disks_(disks), network_(network), options_(options), worker_(executor.start([this] { tick(); })) {
+        : disks_(disks), network_(network), options_(options) {}
+
+    Result<void> start(Executor& executor) {
+        KVILT_TRY(kvilt::detail::start_worker(worker_, executor, [this] { tick(); }));
         worker_->tick_every(tick_interval);
+        return {};
     }
 
     // Hold this lock while the network grows, and for add().

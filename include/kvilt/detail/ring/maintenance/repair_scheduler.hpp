@@ -55,18 +55,22 @@ public:
     }
 
     // Starts the thread that restores nodes after a slow or hung disk, even if the application never calls maintain().
-    void start_healing() {
-        healer_ = cluster_.upkeep().environment.executor->start([this] { heal(); });
+    Result<void> start_healing() {
+        KVILT_TRY(kvilt::detail::start_worker(healer_, *cluster_.upkeep().environment.executor, [this] { heal(); }));
         healer_->tick_every(100ms);
+        return {};
     }
 
     // Replaces the previous schedule. An interval of zero or less stops the thread.
-    void run_every(Duration interval, const MaintainOptions& options) {
+    Result<void> run_every(Duration interval, const MaintainOptions& options) {
         const std::lock_guard lock(worker_mutex_);
-        worker_.reset();
-        if (to_us(interval) == 0) return;
-        worker_ = cluster_.upkeep().environment.executor->start([this, options] { run(options); });
-        worker_->tick_every(interval);
+        std::unique_ptr<Worker> next;
+        if (to_us(interval) != 0)
+            KVILT_TRY(kvilt::detail::start_worker(next, *cluster_.upkeep().environment.executor,
+                                                  [this, options] { run(options); }));
+        worker_ = std::move(next);
+        if (worker_ != nullptr) worker_->tick_every(interval);
+        return {};
     }
 
     // ---- On-demand repairs that take operator_mutex(); see the functions of ClusterAdmin that call them
