@@ -42,17 +42,19 @@ struct MonitoredBackendOf<P, Backend> {
 /// A monitored store uses the same files as `S`, so you can add or remove monitoring between runs. Pass the hook in the
 /// option `{.on_event = hook}`. If you omit it, the store uses a default-constructed `Hook`.
 ///
-/// **How the hook is called.** The hook runs on the thread where the event occurred, at the end of an operation or a
-/// piece of background work. It is never called concurrently or with a lock held. It blocks that thread while it runs,
-/// and a slow hook causes events to be dropped (see Metrics::lost_events). Exceptions that it throws are ignored.
+/// **How the hook is called.** Events are queued, and delivered at the end of an operation or a piece of background
+/// work. With threads::Many, the hook may therefore run on any thread that uses the store or on a background thread,
+/// whichever thread caused the event. It is never called concurrently or with a lock held. It blocks its thread while
+/// it runs, and a slow hook causes events to be dropped (see Metrics::lost_events). Exceptions that it throws are
+/// ignored.
 ///
 /// **Using the store from the hook.** The hook may call the store, but must not close or destroy it. It must not call
 /// the store for events that are delivered before `open()` returns, such as EventKind::opened. If it calls the store
 /// for an event that is delivered during `close()`, the call fails with Errc::closed.
 ///
-/// **Transactions.** While a thread is in a transaction on any monitored store, the events that occur on that thread
-/// are deferred until the attempt ends. A deferred event is dropped if its store is closed in the meantime. Do not hand
-/// a threads::One store to another thread until the attempt has ended.
+/// **Transactions.** While a thread is in a transaction on any monitored store, it runs no hooks. Its events are
+/// deferred until the attempt ends, unless another thread delivers them first. A deferred event is dropped if its store
+/// is closed in the meantime. Do not hand a threads::One store to another thread until the attempt has ended.
 ///
 /// @tparam S A Store without replication.
 /// @tparam Hook A function object that takes a `const Event&`, such as a `std::function`. By default there is no hook.
