@@ -88,6 +88,7 @@ nav:
       - Bulk loading: guides/bulk_load.md
       - Change feed (CDC): guides/change_feed.md
       - Several processes: guides/processes.md
+      - Plugins, fibers and sandboxes: guides/embedding.md
       - A build cache: guides/build_cache.md
       - The Database class: guides/database.md
       - Choosing policies: guides/choosing_policies.md

@@ -118,7 +118,7 @@ private:
     explicit Directory(kvilt::detail::BackendOwner<Backend> backend)
         : backend_(std::move(backend)) {} // for BackendAccess::borrow()
 
-    Result<void> check_not_forked() const { return {}; }
+    Result<void> check_usable() const { return {}; }
 
     kvilt::detail::BackendOwner<Backend> backend_;
 };

@@ -61,7 +61,7 @@ public:
     /// @retval other An error from either store: Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::siblings, Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<CopyProgress> copy(const CopyOptions& options = {}) {
-        KVILT_TRY(check_not_forked());
+        KVILT_TRY(check_usable());
         return backend_->copy(options);
     }
 
@@ -74,7 +74,7 @@ public:
     /// @retval other An error from either store: Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> finish() {
-        KVILT_TRY(check_not_forked());
+        KVILT_TRY(check_usable());
         return backend_->finish();
     }
 
@@ -101,16 +101,16 @@ private:
         return {detail::BackendAccess::ref(store).lifetime(), [this] { return EndsHandles{backend_.lifetime()}; }};
     }
 
-    Result<void> check_usable() const { return check_not_forked(); }
-    Result<void> check_not_forked() const {
+    Result<void> check_usable() const {
         KVILT_TRY(from_.check());
         KVILT_TRY(to_.check());
+        KVILT_TRY(backend_.check());
         return backend_->check();
     }
 
     detail::Lease<From> from_; // backend_ refers to from_ and to_
     detail::Lease<To> to_;
-    detail::BackendOwner<Backend> backend_;
+    detail::BackendOwner<Backend, true> backend_;
     detail::Lease<EndsHandles> ends_with_from_;
     detail::Lease<EndsHandles> ends_with_to_;
 };

@@ -165,7 +165,7 @@ public:
     [[nodiscard]] auto via(NodeId node) const
         requires replicated
     {
-        check_not_forked().value();
+        check_usable().value();
         return RingClient<typename Chosen::Ring>(backend_.ref(), node);
     }
 
@@ -175,14 +175,14 @@ public:
     [[nodiscard]] auto cluster()
         requires replicated
     {
-        check_not_forked().value();
+        check_usable().value();
         return ClusterAdmin<typename Chosen::Ring>(backend_.ref());
     }
 
     // ---- statistics
 
     /// Returns the store's current counters and sizes. For a closed store they are all zero, and `writable` is false.
-    [[nodiscard]] Stats stats() const { return backend_.get() ? backend_->stats() : Stats{.writable = false}; }
+    [[nodiscard]] Stats stats() const { return backend_.is_open() ? backend_->stats() : Stats{.writable = false}; }
 
 private:
     friend struct detail::BackendAccess; // for <kvilt/map.hpp>
@@ -191,15 +191,7 @@ private:
 
     explicit Store(Owner backend) : backend_(std::move(backend)) {}
 
-    [[gnu::always_inline]] Result<void> check_usable() const {
-        if (backend_.get() != nullptr) [[likely]]
-            return {};
-        return detail::store_is_closed();
-    }
-    [[gnu::always_inline]] Result<void> check_not_forked() const {
-        if constexpr (on_disk) KVILT_TRY(backend_.creator().check_is_current());
-        return check_usable();
-    }
+    [[gnu::always_inline]] Result<void> check_usable() const { return backend_.check(); }
 
     // For an on-disk store, `where` is the directory and the environment. For an in-memory store, it is empty.
     template <class... Where>

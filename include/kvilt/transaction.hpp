@@ -190,11 +190,7 @@ private:
     friend struct detail::CollectionAccess;
     friend class Writes<Transaction>;
 
-    Result<void> check_usable() const {
-        KVILT_TRY(backend_.check());
-        return state_->owner.creator().check_is_current();
-    }
-    Result<void> check_not_forked() const { return check_usable(); }
+    Result<void> check_usable() const { return backend_.check(); }
 
     Result<void> check_may_end(const char* operation) {
         KVILT_TRY(check_usable());
@@ -285,6 +281,9 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// writing to a map or table without `t.in()`, opening a map or table, closing the store, beginning or committing
 /// another transaction on the same store, and calling `t.commit()` or `t.rollback()`.
 ///
+/// **Fibers.** The function may yield. Until it returns, the calls listed above also fail on the other fibers of its
+/// thread. Explicit transactions have no such restriction; see begin_transaction().
+///
 /// **I/O errors.** As with `put()`, a sync can fail after the commit has become visible. The store then becomes
 /// read-only, and other threads may already have seen the changes.
 ///
@@ -318,6 +317,7 @@ template <class S, class Function>
         if (alone) state.backend.hold_back_writers(longest);
         const auto run = [&]() -> Outcome {
             const detail::RunningTransaction running(backend);
+            const detail::TransactFunction own(&state.backend);
             if constexpr (std::is_void_v<Returned>) {
                 function(transaction);
                 return {};

@@ -31,7 +31,9 @@ inline Violations check_thread_locals(Text path, Text text) {
     for (std::size_t i = 0; i < lines.size(); ++i) {
         const Text code = without_comment(lines[i]);
         const bool is_scalar = code.contains("= nullptr;") || code.contains("= 0;") || code.contains("= false;");
-        if (code.contains("thread_local ") && (!is_scalar || code.contains('<')))
+        const bool is_plain_struct =
+            code.contains("thread_local ThreadState ") || code.contains("thread_local Beacon ");
+        if (code.contains("thread_local ") && !is_plain_struct && (!is_scalar || code.contains('<')))
             violations.push_back(at(path, i + 1, "a thread_local that may have a destructor: use PerThread"));
     }
     return violations;

@@ -2,6 +2,7 @@
 // repository.
 #include <doctest/doctest.h>
 
+#include "guest.hpp"
 #include "lifetimes.hpp"
 #include "separate_compilation.hpp"
 #include "tidy.hpp"
@@ -348,6 +349,27 @@ TEST_SUITE("the repository follows the rules") {
             if (!file.path.starts_with("include/")) return tidy::Violations{};
             ++checked;
             return tidy::check_thread_locals(file.path, file.text);
+        });
+    }
+
+    TEST_CASE("a plugin may have its own copy of every static variable") {
+        for (const char* variable : {"static int n = 0;", "inline std::mutex mutex;", "static Set<int (*)()> all{};",
+                                     "thread_local int counts[2] = {};", "static const Name name(\"a\");"})
+            CHECK(tidy::check_statics("x.hpp", variable).size() == 1);
+        CHECK(tidy::check_statics("x.hpp", "static constexpr int n = 0;\nstatic int f(int n = 0);").empty());
+        expect_none([](const File& file, std::size_t& checked) {
+            if (!file.is_header() || !file.is_cpp()) return tidy::Violations{};
+            ++checked;
+            return tidy::check_statics(file.below_kvilt(), file.text);
+        });
+    }
+
+    TEST_CASE("the library makes only system calls that a hardened service may make") {
+        CHECK(tidy::check_system_calls("x.hpp", "if (::mincore(a, b, c) == ::close(d)) std::thread(f);").size() == 2);
+        expect_none([](const File& file, std::size_t& checked) {
+            if (!file.is_header() || !file.is_cpp()) return tidy::Violations{};
+            ++checked;
+            return tidy::check_system_calls(file.below_kvilt(), file.text);
         });
     }
 

@@ -78,7 +78,7 @@ public:
     BasicDatabase(S&& store) : backend_(take(std::forward<S>(store))) {} // NOLINT: meant to be implicit
 
     /// Returns the store's current counters and sizes. They are all zero for a remote store and after close().
-    [[nodiscard]] Stats stats() const { return backend_.get() ? backend_->stats() : Stats{.writable = false}; }
+    [[nodiscard]] Stats stats() const { return backend_.is_open() ? backend_->stats() : Stats{.writable = false}; }
 
 private:
     friend struct detail::BackendAccess;
@@ -101,15 +101,7 @@ private:
         return Owner();
     }
 
-    Result<void> check_usable() const {
-        if (backend_.get() != nullptr) [[likely]]
-            return {};
-        return detail::store_is_closed();
-    }
-    Result<void> check_not_forked() const {
-        KVILT_TRY(backend_.creator().check_is_current());
-        return check_usable();
-    }
+    Result<void> check_usable() const { return backend_.check(); }
 
     Owner backend_;
 };

@@ -60,7 +60,6 @@ public:
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(backend_.check());
-        KVILT_TRY(creator_.check_is_current());
         if (!has_more()) KVILT_TRY(make_durable());
         if (!has_more()) return std::optional<Commit>();
         KVILT_TRY_ASSIGN(records, take_from(choose_shard()));
@@ -250,7 +249,6 @@ private:
     std::string position_{};
     std::vector<Sequence> durable_{}; // per shard, the last sequence number that may be delivered
     std::size_t next_shard_ = 0;
-    detail::CreatorProcess creator_{};
 };
 
 } // namespace kvilt

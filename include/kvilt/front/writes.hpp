@@ -43,7 +43,7 @@ namespace kvilt {
 /// may not be present after the store is reopened.
 ///
 /// @tparam Derived The front end. It defines `PutOptions`, `EraseOptions` and `PutResult`, and exposes `backend_` and
-///     `check_not_forked()` to `detail::BackendAccess`. A transaction also defines `keep_error()`.
+///     `check_usable()` to `detail::BackendAccess`. A transaction also defines `keep_error()`.
 template <class Derived>
 class Writes {
 public:

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <kvilt/compose/assemble.hpp>
-#include <kvilt/detail/env/fork_counter.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/detail/remote/forked.hpp>
@@ -59,14 +58,13 @@ public:
     /// @retval Errc::io The servers rejected the connection. `os_code` is `EACCES` if they rejected the credentials,
     ///   and `ENOTSUP` if a forked child process tried to use etcd.
     [[nodiscard]] static Result<RemoteStore> open(const Options& options = {}) {
-        detail::count_forks();
         KVILT_TRY_ASSIGN(backend, Backend::open(options));
         return RemoteStore(Owner(std::move(backend)));
     }
 
     /// Returns this client's request, retry and error counts and its total wait time, as a remote::etcd::Stats or
     /// remote::redis::Stats. All counters are zero once the store has been closed.
-    [[nodiscard]] auto stats() const { return backend_.get() ? backend_->stats() : decltype(backend_->stats())(); }
+    [[nodiscard]] auto stats() const { return backend_.is_open() ? backend_->stats() : decltype(backend_->stats())(); }
 
 private:
     friend struct detail::BackendAccess; // for <kvilt/map.hpp>
@@ -75,12 +73,9 @@ private:
 
     explicit RemoteStore(Owner backend) : backend_(std::move(backend)) {}
 
-    Result<void> check_usable() const { return check_not_forked(); }
-    Result<void> check_not_forked() const {
+    Result<void> check_usable() const {
         KVILT_TRY(remote::check_connected_here(backend_.creator()));
-        if (backend_.get() != nullptr) [[likely]]
-            return {};
-        return detail::store_is_closed();
+        return backend_.check();
     }
 
     Owner backend_;

@@ -189,7 +189,6 @@ private:
     friend struct detail::BackendAccess;
 
     Result<void> check_usable() const { return backend_.requests.ring().check(); }
-    Result<void> check_not_forked() const { return check_usable(); }
 
     detail::ClientBackend<Ring, Requests> backend_;
 };

@@ -1,12 +1,18 @@
 // Checks that a forked child does not damage the stores it inherits from its parent.
+#include <kvilt/database.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/transaction.hpp>
+
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
+#include "child_process.hpp"
 #include <csignal>
 #include <sys/wait.h>
 
 using namespace kvilt;
+using namespace child_process;
 
 namespace {
 
@@ -14,20 +20,6 @@ using One = test_stores::Tree;
 using Many = test_stores::SharedTree;
 using OfLog = test_stores::HashLog;
 using OfShards = test_stores::MergedShards<test_stores::SharedFeedTree>;
-
-// Runs act() in a child process. It returns whether everything was correct.
-template <class Act>
-pid_t fork_child(Act act) {
-    const pid_t child = ::fork();
-    if (child != 0) return child;
-    ::alarm(60);
-    ::_exit(act() ? 0 : 1);
-}
-bool exited_cleanly(pid_t child) {
-    int status = -1;
-    ::waitpid(child, &status, 0);
-    return status == 0;
-}
 
 template <class S>
 typename S::Options small() {
@@ -136,4 +128,38 @@ TEST_CASE("a child does not keep the lock of its parent's store after the parent
     ::waitpid(idle, nullptr, 0);
     ::close(ends[0]);
     ::close(ends[1]);
+}
+
+TEST_CASE_TEMPLATE("a child cannot read its parent's store through any handle", S, Many, Database) {
+    const TemporaryDirectory directory;
+    auto store = S::open(directory / "db").value();
+    store.put("a", "1").value();
+    auto map = Map<int, int>::open(store, "numbers").value();
+    auto cursor = store.cursor();
+    REQUIRE(cursor.first().value());
+    auto scan = store.scan();
+    const auto snapshot = store.snapshot();
+    const auto in_snapshot = snapshot.in(map);
+    auto transaction = begin_transaction(store).value();
+    const auto in_transaction = transaction.in(map);
+    auto cursor_in_transaction = transaction.cursor();
+    const auto closed = [](const auto&... results) {
+        return ((!results.has_value() && results.error() == Errc::closed) && ...);
+    };
+    const auto skip = [](Bytes, Bytes) {};
+    CHECK(exited_cleanly(fork_child([&] {
+        return !cursor.valid() && !store.stats().writable &&
+               closed(store.get("a"), store.get_many({"a"}), store.scan(all(), skip), scan.for_each(skip),
+                      cursor.next(), snapshot.get("a"), map.get(1), in_snapshot.get(1), in_transaction.get(1),
+                      cursor_in_transaction.next());
+    })));
+    CHECK(cursor.value() == "1");
+}
+
+TEST_CASE("a child can use its copy of a store in memory") {
+    detail::count_forks();
+    test_stores::ArtInMemory store;
+    store.put("a", "1").value();
+    auto cursor = store.cursor();
+    CHECK(exited_cleanly(fork_child([&] { return cursor.first().value() && store.put("a", "2"); })));
 }

@@ -51,7 +51,7 @@ struct ReadsAtExit {
 TEST_CASE("a thread keeps its number until its last thread_local object is destroyed and then releases it") {
     const auto number_of_another = [] {
         std::size_t number = 0;
-        std::thread([&number] { number = detail::ThreadNumber::current(); }).join();
+        std::thread([&number] { number = detail::ThreadNumber::place().in_block; }).join();
         return number;
     };
     std::size_t own = 0;
@@ -59,13 +59,13 @@ TEST_CASE("a thread keeps its number until its last thread_local object is destr
     std::thread([&] {
         at_thread_end().act = [&] {
             of_another = number_of_another();
-            own = detail::ThreadNumber::current();
+            own = detail::ThreadNumber::place().in_block;
         };
         // Objects are destroyed in reverse order of construction.
-        static_cast<void>(detail::ThreadNumber::current());
+        static_cast<void>(detail::ThreadNumber::place().in_block);
     }).join();
     CHECK(own != of_another);
-    CHECK(number_of_another() == own); // the number that was given back last is used next
+    CHECK(number_of_another() == own); // the lowest free number is used next
 }
 
 TEST_CASE("a global store with background threads is closed at program exit") {

@@ -1,5 +1,4 @@
 // Tests begin_transaction(), commit() and rollback(), and the ways to misuse them.
-#include <kvilt/detail/env/fork_counter.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/transaction.hpp>
 
@@ -202,7 +201,6 @@ TEST_CASE("the callbacks of a transaction cannot free the data that they are rea
 }
 
 TEST_CASE("a forked child cannot commit the transaction of its parent") {
-    detail::count_forks(); // a store in a real directory would have done this
     World world;
     Till<SharedTree> till(world.open<SharedTree>());
     auto t = till.begin();

@@ -203,7 +203,8 @@ TEST_CASE("operations that would bypass a running transaction are rejected") {
             CHECK(written.error().message() ==
                   "write: invalid argument: this call was made inside transact(), but would not be part of the "
                   "transaction: write through the callback's transaction argument, as in t.in(map).put(key, value); a "
-                  "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter");
+                  "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter (if another fiber "
+                  "has yielded inside transact(), let it use begin_transaction() instead)");
             CHECK(map.put_if_absent(2, 2).error() == Errc::invalid_argument);
             CHECK(map.update(1, [](int&) {}).error() == Errc::invalid_argument);
             CHECK(map.erase(1).error() == Errc::invalid_argument);

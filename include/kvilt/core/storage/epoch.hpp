@@ -2,15 +2,15 @@
 // WAL segments and SSTables.
 //
 // A writer first unlinks an object and then retires it. Readers hold pins, and collect() frees the retired objects that
-// no pin protects. Short pins serve point reads and cost one store to a thread-local slot. Long pins serve scans: they
-// protect only the objects that existed when the pin was taken, so an hour-long scan does not hold on to every memtable
-// that was created and flushed in the meantime.
+// no pin protects. Short pins serve point reads and cost one compare-and-swap in the thread's own cache line. Long pins
+// serve scans: they protect only the objects that existed when the pin was taken, so an hour-long scan does not hold on
+// to every memtable that was created and flushed in the meantime.
 //
 // Invariants:
 //  1. The epoch starts at 1 and only grows. A slot whose epoch is 0 holds no pin.
 //  2. An object is unreachable for new readers before it is retired. retire() tags it with the current epoch and then
 //     increments the epoch, so an unchanged epoch proves that nothing was retired.
-//  3. A short pin taken in epoch E protects every object with retire_epoch >= E. Nested pins keep the outermost epoch.
+//  3. A short pin taken in epoch E protects every object with retire_epoch >= E.
 //  4. A long pin taken in epoch E protects every object with birth_epoch <= E <= retire_epoch. An object's birth epoch
 //     must not be later than the epoch in which it was published.
 //  5. A reader publishes its short pin before it loads a pointer, and both the pin's store and the collector's loads
@@ -18,9 +18,12 @@
 //  6. pin_long() registers its pin and then rereads the epoch, retrying on a change, so no object is retired between
 //     choosing the epoch and registering the pin.
 //  7. Free functions run without mutex_ held, so they may retire further objects.
+//  8. With threads::Many, a short pin owns the slot that it changed from 0. The thread's number only says where to look
+//     first, so pins may end in any order and on any thread, as they do on fibers.
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/thread_number.hpp>
 
@@ -55,22 +58,22 @@ public:
     }
     static void leave(Slot& slot) noexcept { --slot.depth; }
     ReclaimEpoch oldest(ReclaimEpoch none) const noexcept { return slot_.depth == 0 ? none : slot_.epoch; }
-    bool held_by_this_thread() const noexcept { return slot_.depth != 0; }
+    std::size_t held_by_this_thread() const noexcept { return slot_.depth; }
 
 private:
     Slot slot_{};
 };
 
-// With multiple threads, each thread has its own cache line. Slots are allocated in blocks on demand and freed only by
-// the destructor.
+// With multiple threads, each thread has its own cache line, with slots for two nested pins. Slots are allocated in
+// blocks on demand and freed only by the destructor.
 template <class Threads>
     requires Threads::many
 class ShortPins<Threads> {
 public:
-    struct alignas(64) Slot {
+    struct Slot {
         std::atomic<ReclaimEpoch> epoch{0};
-        std::size_t depth = 0;               // only the owning thread writes this field and the ones below
-        std::atomic<std::uint64_t> reads{0}; // see Epochs::reads()
+        std::atomic<std::uint64_t> thread{0}; // only the owning pin writes this field and the ones below
+        std::atomic<std::uint64_t> reads{0};  // see Epochs::reads()
         std::uint64_t reads_reported = 0;
     };
 
@@ -78,13 +81,21 @@ public:
         for (auto& block : blocks_) delete block.load();
     }
 
-    Slot& enter(const std::atomic<ReclaimEpoch>& epoch) {
-        Slot& slot = current();
-        if (slot.depth++ == 0) slot.epoch.store(epoch.load(std::memory_order_acquire), std::memory_order_seq_cst);
-        return slot;
+    // Out of line for the same reason as ThreadState::current().
+    [[gnu::noinline]] Slot& enter(const std::atomic<ReclaimEpoch>& epoch) {
+        const ThreadNumber::Place* const known = ThreadNumber::place_if_assigned();
+        if (known == nullptr) [[unlikely]]
+            return enter_any(epoch);
+        const ThreadNumber::Place& place = *known;
+        if (Block* const block = blocks_[place.block].load(std::memory_order_acquire)) [[likely]]
+            if (Slot& slot = (*block)[place.in_block * slots_per_thread]; claim(slot, epoch, place)) [[likely]]
+                return slot;
+        return enter_any(epoch);
     }
     static void leave(Slot& slot) noexcept {
-        if (--slot.depth == 0) slot.epoch.store(0, std::memory_order_release);
+        KVILT_ASSERT(slot.epoch.load(std::memory_order_relaxed) != 0);
+        slot.thread.store(0, std::memory_order_relaxed);
+        slot.epoch.store(0, std::memory_order_release);
     }
     ReclaimEpoch oldest(ReclaimEpoch none) const noexcept {
         ReclaimEpoch epoch = none;
@@ -97,11 +108,13 @@ public:
         }
         return epoch;
     }
-    bool held_by_this_thread() const noexcept {
-        if (!PerThread<ThreadNumber>::exists()) return false; // place() would allocate
-        const ThreadNumber::Place& place = ThreadNumber::place();
-        const Block* block = blocks_[place.block].load(std::memory_order_acquire);
-        return block != nullptr && (*block)[place.in_block].depth != 0;
+    std::size_t held_by_this_thread() const noexcept {
+        std::size_t held = 0;
+        const std::uint64_t thread = ThreadState::current().id;
+        for (const auto& pointer : blocks_)
+            if (const Block* block = pointer.load(std::memory_order_acquire); block != nullptr)
+                for (const Slot& slot : *block) held += slot.thread.load(std::memory_order_relaxed) == thread;
+        return held;
     }
     std::uint64_t reads() const noexcept {
         std::uint64_t sum = 0;
@@ -112,24 +125,34 @@ public:
     }
 
 private:
-    using Block = std::array<Slot, ThreadNumber::block>;
+    static constexpr std::size_t slots_per_thread = 2;
+    static constexpr std::size_t block_slots = slots_per_thread * ThreadNumber::block;
+    struct alignas(64) Block : std::array<Slot, block_slots> {};
 
-    [[gnu::always_inline]] Slot& current() {
+    [[gnu::always_inline]] static bool claim(Slot& slot, const std::atomic<ReclaimEpoch>& epoch,
+                                             const ThreadNumber::Place& place) noexcept {
+        ReclaimEpoch unused = 0;
+        if (!slot.epoch.compare_exchange_strong(unused, epoch.load(std::memory_order_acquire))) return false;
+        slot.thread.store(place.thread, std::memory_order_relaxed);
+        return true;
+    }
+    [[gnu::noinline]] Slot& enter_any(const std::atomic<ReclaimEpoch>& epoch) {
         const ThreadNumber::Place& place = ThreadNumber::place();
-        Block* block = blocks_[place.block].load(std::memory_order_acquire);
-        if (block == nullptr) [[unlikely]]
-            block = make_block(place.block);
-        return (*block)[place.in_block];
+        const std::size_t first = place.block * block_slots + place.in_block * slots_per_thread;
+        for (std::size_t n = first; n < first + blocks_.size() * block_slots; ++n) {
+            Slot& slot = block_at(n / block_slots % blocks_.size())[n % block_slots];
+            if (slot.epoch.load(std::memory_order_relaxed) == 0 && claim(slot, epoch, place)) return slot;
+        }
+        throw_bad_alloc();
     }
-    [[gnu::noinline]] Block* make_block(std::size_t number) {
-        auto& pointer = blocks_.at(number == ThreadNumber::blocks_max ? number + 1 : number);
+    Block& block_at(std::size_t number) {
+        Block* block = blocks_[number].load(std::memory_order_acquire);
+        if (block != nullptr) return *block;
         auto fresh = std::make_unique<Block>();
-        Block* block = nullptr;
-        return pointer.compare_exchange_strong(block, fresh.get()) ? fresh.release() : block;
+        return blocks_[number].compare_exchange_strong(block, fresh.get()) ? *fresh.release() : *block;
     }
 
-    // Supports 16,384 concurrent threads; any further thread gets std::out_of_range. The last pointer stays null.
-    std::array<std::atomic<Block*>, ThreadNumber::blocks_max + 1> blocks_{};
+    std::array<std::atomic<Block*>, ThreadNumber::blocks_max> blocks_{};
 };
 
 } // namespace detail
@@ -140,8 +163,8 @@ private:
 /// retire(), and a later collect() frees it once no pin protects it. The destructor frees all remaining objects, so
 /// every pin must be released first.
 ///
-/// Thread-safe with `threads::Many`, for up to 16,384 concurrent threads. Callers of retire() and collect() must not
-/// hold a lock that a `free` function takes.
+/// Thread-safe with `threads::Many`, for up to 32,768 short pins at a time; a further one throws `std::bad_alloc`.
+/// Callers of retire() and collect() must not hold a lock that a `free` function takes.
 template <ThreadsTag Threads>
 class Epochs {
 public:
@@ -155,7 +178,7 @@ public:
     /// A scoped pin for a short read, such as a point lookup. It protects every object that is retired while it is
     /// held.
     ///
-    /// Pins can be nested, and must be destroyed on the thread that created them. Holding one for long delays all
+    /// Pins can be nested, and may be destroyed in any order and on any thread. Holding one for long delays all
     /// reclamation; use a LongPin for scans.
     class [[nodiscard]] Pin {
     public:
@@ -241,7 +264,7 @@ public:
     ReclaimEpoch now() const noexcept { return epoch_.load(std::memory_order_seq_cst); }
 
     /// Returns whether the calling thread holds a short pin.
-    bool pinned_by_this_thread() const noexcept { return short_pins_.held_by_this_thread(); }
+    bool pinned_by_this_thread() const noexcept { return short_pins_.held_by_this_thread() != 0; }
 
     /// Returns the total number of lookups that all threads have counted with Pin::count().
     std::uint64_t reads() const noexcept

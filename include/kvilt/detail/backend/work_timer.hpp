@@ -2,6 +2,8 @@
 // docs/decisions/0051-a-starving-transaction-holds-back-writers.md
 #pragma once
 
+#include <kvilt/detail/core/process.hpp>
+
 #include <algorithm>
 #include <atomic>
 #include <mutex> // provides the clocks, and compiles faster than <chrono>
@@ -18,15 +20,14 @@ public:
     LeaseClock::duration elapsed() const noexcept { return std::max(now() - begin_, LeaseClock::duration::zero()); }
 
     static void note_expired(LeaseClock::duration lease) noexcept {
-        expired_.fetch_add(lease.count(), std::memory_order_relaxed);
+        Process::current().expired_leases.fetch_add(lease.count(), std::memory_order_relaxed);
     }
 
 private:
     static LeaseClock::time_point now() noexcept {
-        return LeaseClock::now() - LeaseClock::duration(expired_.load(std::memory_order_relaxed));
+        return LeaseClock::now() -
+               LeaseClock::duration(Process::current().expired_leases.load(std::memory_order_relaxed));
     }
-
-    static inline constinit std::atomic<LeaseClock::rep> expired_{0}; // the total length of all expired leases
 
     LeaseClock::time_point begin_ = now();
 };

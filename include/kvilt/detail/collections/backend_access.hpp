@@ -60,15 +60,11 @@ public:
     // if a transact() callback bypasses its transaction and writes to the store directly.
     Result<void> check(const detail::BackendRef<BackendOf<S>>& backend) const {
         KVILT_TRY(backend.check());
-        if constexpr (on_disk<S> || S::template has<Capability::type_erased>) KVILT_TRY(creator_.check_is_current());
         return detail::RunningTransaction::check_none(
             detail::identity_of(*backend), "write",
             "write through the callback's transaction argument, as in t.in(map).put(key, value); a migration "
             "gets one by taking a kvilt::Transaction<Store>& as its second parameter");
     }
-
-private:
-    detail::CreatorProcess creator_{};
 };
 
 // Whether the store is a ring with the CRDT conflict policy, where every write is a counter or set operation.

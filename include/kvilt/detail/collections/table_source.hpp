@@ -24,7 +24,7 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
             detail::view_value(backend, table.definition().fence.key, at.at(), [&](Bytes bytes) { entry = bytes; }));
         return table.check_index_in(entry, position);
     } else if constexpr (is_transaction<S>) {
-        if (detail::RunningTransaction::exists_for(backend.store())) return {};
+        if (detail::TransactFunction::exists_for(&backend)) return {};
         std::optional<std::string> entry;
         KVILT_TRY(detail::copy_value(backend, table.definition().fence.key, entry));
         return table.check_index_in_transaction(entry, position);

@@ -1,6 +1,7 @@
 // Support for the .on_event option of monitored stores: see <kvilt/monitoring.hpp>.
 #pragma once
 
+#include <kvilt/detail/core/call_scope.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 
 #include <memory>
@@ -31,53 +32,64 @@ struct EventHookOf<MemTable> {
     using type = typename MemTable::EventHook;
 };
 
-// Defers event hooks on this thread while it exists. A hook may call the store, so it must not run while its thread
-// holds a library lock or is inside a transaction. The outermost deferral delivers the queued events when it ends.
-class HookDeferral {
-public:
+// A monitor whose events wait for the end of a deferral. ThreadState owns a list of these.
+struct DeferredHook {
     using Deliver = void (*)(void* monitor) noexcept;
 
-    HookDeferral() noexcept { begin(); }
-    HookDeferral(const HookDeferral&) = delete;
-    HookDeferral& operator=(const HookDeferral&) = delete;
-    ~HookDeferral() { end(); }
+    std::weak_ptr<void> monitor;
+    Deliver deliver;
+    DeferredHook* next = nullptr;
+};
 
-    static void begin() noexcept { ++depth_; }
+// Defers event hooks on this thread while it exists. A hook may call the store, so it must not run while its thread
+// holds a library lock or is inside a transaction. The last deferral to end delivers the queued events. If it ends on
+// another thread, they wait for the monitor's next delivery.
+class HookDeferral {
+    using Scope = CallScope<ScopeKind::hook_deferral>;
+
+public:
+    HookDeferral() : scope_(nullptr) {}
+
+    // A cheaper deferral, which must end on the same thread.
+    static void begin() noexcept { ++ThreadState::current().hook_deferring_locks; }
     static void end() noexcept {
-        if (--depth_ == 0 && first_ != nullptr) deliver_all();
+        ThreadState& thread = ThreadState::current();
+        if (--thread.hook_deferring_locks == 0 && thread.deferred_hooks != nullptr) deliver_all();
     }
 
-    static bool is_active() noexcept { return depth_ != 0; }
+    static bool is_active() noexcept {
+        return ThreadState::current().hook_deferring_locks != 0 || Scope::exists_for(nullptr);
+    }
 
-    // Calls deliver(monitor) when the outermost deferral ends, unless another thread has closed the store by then. If
+    // Calls deliver(monitor) when the last deferral ends, unless another thread has closed the store by then. If
     // allocation fails, the events stay queued until the monitor's next delivery.
-    static void defer(const std::weak_ptr<void>& monitor, Deliver deliver) noexcept {
-        Deferred** last = &first_;
+    static void defer(const std::weak_ptr<void>& monitor, DeferredHook::Deliver deliver) noexcept {
+        DeferredHook** last = &ThreadState::current().deferred_hooks;
         for (; *last != nullptr; last = &(*last)->next)
             if (!(*last)->monitor.owner_before(monitor) && !monitor.owner_before((*last)->monitor)) return;
-        KVILT_TRY_BLOCK { *last = new Deferred{monitor, deliver}; }
+        KVILT_TRY_BLOCK { *last = new DeferredHook{monitor, deliver}; }
         KVILT_CATCH(const std::bad_alloc&) {}
     }
 
 private:
-    struct Deferred {
-        std::weak_ptr<void> monitor;
-        Deliver deliver;
-        Deferred* next = nullptr;
+    struct Delivery {
+        ~Delivery() {
+            if (ThreadState::current().deferred_hooks != nullptr) deliver_all();
+        }
     };
 
     // A hook may itself start and end deferrals, so each entry is unlinked before its hook runs.
     [[gnu::cold, gnu::noinline]] static void deliver_all() noexcept {
-        while (first_ != nullptr) {
-            const std::unique_ptr<Deferred> one(std::exchange(first_, first_->next));
+        while (!is_active()) {
+            DeferredHook*& first = ThreadState::current().deferred_hooks;
+            if (first == nullptr) return;
+            const std::unique_ptr<DeferredHook> one(std::exchange(first, first->next));
             if (const std::shared_ptr<void> monitor = one->monitor.lock()) one->deliver(monitor.get());
         }
     }
 
-    static inline constinit thread_local unsigned depth_ = 0;
-    // Owns the list. It is a raw pointer because kvilt's thread_local objects must not have destructors (see
-    // PerThread).
-    static inline constinit thread_local Deferred* first_ = nullptr;
+    Delivery delivery_{}; // destroyed after scope_
+    Scope scope_;
 };
 
 // Use this for any mutex that is held while calling a store's backend, because backends call event hooks.

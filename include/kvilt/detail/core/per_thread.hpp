@@ -2,20 +2,18 @@
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/process.hpp>
 
 #include <memory>
 #include <new>
 #include <pthread.h>
 #include <utility>
 
-#if defined(__PIC__) && !defined(__PIE__)
-#include <dlfcn.h>
-#endif
-
 namespace kvilt::detail {
 
 // The object is created on first use. It is destroyed after all thread_local objects, because their destructors may
-// still read from a store. The main thread's object is never destroyed, because static destructors may use it.
+// still read from a store. The main thread's object is never destroyed, because static destructors may use it. Each
+// shared library may have its own object.
 template <class T>
 class PerThread {
 public:
@@ -27,8 +25,7 @@ public:
         return *own;
     }
 
-    // Whether the calling thread's object has been created.
-    static bool exists() noexcept { return pointer() != nullptr; }
+    static T* if_created() noexcept { return pointer(); }
 
 private:
     [[gnu::always_inline]] static T*& pointer() noexcept {
@@ -37,25 +34,15 @@ private:
     }
 
     // A pthread key is used because its destructor runs after those of all thread_local objects. It also runs again if
-    // the per-thread object is recreated during thread exit.
+    // the per-thread object is recreated during thread exit. A thread_local with a destructor is no alternative,
+    // because glibc aborts if it runs out of memory while registering one. The library that contains destroy() is never
+    // unloaded; see process.hpp.
     struct Key {
         Key() {
             if (::pthread_key_create(&value, destroy) != 0) detail::throw_bad_alloc();
-            keep_library_loaded();
         }
         pthread_key_t value{};
     };
-
-    // Prevents dlclose() from unloading the shared library that contains destroy(), which threads call on exit. A
-    // thread_local with a destructor would keep the library loaded too, but glibc aborts if it runs out of memory while
-    // registering such a destructor. For that reason, none of kvilt's thread_local objects has a destructor.
-    static void keep_library_loaded() noexcept {
-#if defined(__PIC__) && !defined(__PIE__)
-        Dl_info library{};
-        if (::dladdr(reinterpret_cast<void*>(&destroy), &library) != 0)
-            static_cast<void>(::dlopen(library.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE));
-#endif
-    }
 
     static void make(T*& own) {
         static const Key key;

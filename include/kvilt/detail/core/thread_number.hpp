@@ -1,65 +1,55 @@
-// Assigns each running thread a small, unique number.
+// Assigns each running thread a small number, so that threads can use separate cache lines.
 #pragma once
 
 #include <kvilt/detail/core/per_thread.hpp>
+#include <kvilt/detail/core/process.hpp>
 
-#include <algorithm>
+#include <bit>
 #include <cstddef>
-#include <mutex>
-#include <vector>
+#include <type_traits>
 
 namespace kvilt::detail {
 
-// Numbers are dense and start at 0. A thread releases its number when it exits, and a later thread reuses it.
+// A thread takes the lowest free number, and releases it when it exits. It may have a different number in each shared
+// library, and threads beyond the first 16,384 share numbers, so nothing but speed may depend on them.
 class ThreadNumber {
 public:
-    static std::size_t current() { return PerThread<ThreadNumber>::current().value_; }
+    static constexpr std::size_t block = 64;
+    static constexpr std::size_t blocks_max = std::extent_v<decltype(Process::thread_numbers)>;
 
-    // The calling thread's position in a two-level table whose blocks are allocated on demand. The position is
-    // precomputed because every lookup needs it several times. Any thread number that is too large for the table
-    // (`block * blocks_max` or above) gets the block index `blocks_max`.
+    // The number as a position in a two-level table, together with the thread's unique ThreadState::id.
     struct Place {
         std::size_t block = 0;
         std::size_t in_block = 0;
+        std::uint64_t thread = 0;
     };
-    static constexpr std::size_t block = 64;
-    static constexpr std::size_t blocks_max = 256;
     static const Place& place() { return PerThread<ThreadNumber>::current().place_; }
+    static const Place* place_if_assigned() noexcept {
+        const ThreadNumber* const number = PerThread<ThreadNumber>::if_created();
+        return number != nullptr ? &number->place_ : nullptr;
+    }
 
-    ThreadNumber() {
-        Free& list = free();
-        const std::lock_guard lock(list.mutex);
-        if (list.numbers.empty()) {
-            list.numbers.reserve(list.next + 1); // so that the destructor's push_back cannot fail
-            value_ = list.next++;
-        } else {
-            value_ = list.numbers.back();
-            list.numbers.pop_back();
+    ThreadNumber() noexcept : place_{.thread = ThreadState::current().id} {
+        for (std::size_t n = 0; n < blocks_max; ++n) {
+            std::atomic<std::uint64_t>& word = Process::current().thread_numbers[n];
+            for (std::uint64_t used = word.load(); ~used != 0;) {
+                if (!word.compare_exchange_weak(used, used | (used + 1))) continue;
+                place_.block = n;
+                place_.in_block = static_cast<std::size_t>(std::countr_one(used));
+                taken_from_ = &word;
+                return;
+            }
         }
-        place_ = {std::min(value_ / block, blocks_max), value_ % block};
     }
     ThreadNumber(const ThreadNumber&) = delete;
     ThreadNumber& operator=(const ThreadNumber&) = delete;
     ~ThreadNumber() {
-        Free& list = free();
-        const std::lock_guard lock(list.mutex);
-        list.numbers.push_back(value_);
+        if (taken_from_ != nullptr) taken_from_->fetch_sub(std::uint64_t{1} << place_.in_block);
     }
 
 private:
-    struct Free {
-        std::mutex mutex;
-        std::vector<std::size_t> numbers;
-        std::size_t next = 0;
-    };
-    static Free& free() {
-        static auto* const never_destroyed =
-            new Free; // leaked, because threads of static stores may outlive static objects
-        return *never_destroyed;
-    }
-
-    std::size_t value_ = 0;
-    Place place_{};
+    Place place_;
+    std::atomic<std::uint64_t>* taken_from_ = nullptr;
 };
 
 } // namespace kvilt::detail

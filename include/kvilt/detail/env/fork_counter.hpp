@@ -1,5 +1,4 @@
-// Starts the fork counter that fork_guard.hpp relies on. Locking a directory normally starts it, but remote stores lock
-// no directory and still need to protect their connections.
+// Starts the fork counter that fork_guard.hpp relies on.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -9,9 +8,14 @@
 
 namespace kvilt::detail {
 
-// Starts counting forks. Only the first call installs the fork handler. Throws std::bad_alloc if that failed.
+// Starts counting forks. Only the first call in each shared library installs a fork handler. Throws std::bad_alloc if
+// that failed.
 inline void count_forks() {
-    static const int registered = ::pthread_atfork(nullptr, nullptr, [] { forks.fetch_add(1); });
+    static Process& process = Process::current();
+    static const int registered = ::pthread_atfork(nullptr, nullptr, [] {
+        ++process.forks;
+        process.creating.unlock(); // its owner does not exist in the child
+    });
     if (registered != 0) throw_bad_alloc();
 }
 

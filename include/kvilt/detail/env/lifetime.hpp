@@ -11,20 +11,27 @@
 //      therefore releases all files and memory immediately, even if handles remain.
 //   3. Any thread may create and destroy leases. Ending the lifetime, like close(), needs exclusive access.
 //   4. A forked child never destroys a lease that it inherited from its parent: see fork_guard.hpp.
+//   5. In a forked child, an inherited owner and all its references and leases are closed. The exception is a store in
+//      memory, of which the child has a private copy.
 #pragma once
 
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/spin_lock.hpp>
+#include <kvilt/detail/env/fork_counter.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 
 #include <atomic>
 #include <cstdlib>
 #include <memory>
 #include <mutex>
-#include <sched.h>
 #include <utility>
 
 namespace kvilt::detail {
+
+[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> store_is_closed() {
+    return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
+}
 
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> handle_is_closed();
 
@@ -36,13 +43,15 @@ public:
     struct Link {
         void (*release)(Link&) noexcept = nullptr;
         std::shared_ptr<Lifetime> lifetime{}; // null unless the link is in the list
+        OpenFlag open{};
         Link* newer = nullptr;
         Link* older = nullptr;
     };
 
-    KVILT_DECL static std::shared_ptr<Lifetime> make();
+    KVILT_DECL static std::shared_ptr<Lifetime> make(bool ends_at_fork);
 
-    bool is_open() const noexcept { return open_.load(std::memory_order_relaxed); }
+    bool is_open() const noexcept { return open_.is_open(); }
+    const OpenFlag& flag() const noexcept { return open_; }
 
     KVILT_DECL static void add(const std::shared_ptr<Lifetime>& lifetime, Link& link) noexcept;
 
@@ -52,21 +61,10 @@ public:
     KVILT_DECL void end() noexcept;
 
     // Ends the lifetime of a leaked backend without releasing its leases.
-    void abandon() noexcept { open_.store(false, std::memory_order_relaxed); }
+    void abandon() noexcept { open_.close(); }
 
 private:
-    // Used instead of std::mutex, which a threads::One store must not depend on. Spinning is cheap because the lock is
-    // held for at most three pointer writes.
-    struct SpinLock {
-        void lock() noexcept {
-            while (held.exchange(true, std::memory_order_acquire)) ::sched_yield();
-        }
-        void unlock() noexcept { held.store(false, std::memory_order_release); }
-
-        std::atomic<bool> held{false};
-    };
-
-    std::atomic<bool> open_{true};
+    OpenFlag open_{};
     SpinLock list_lock_{};
     Link* newest_ = nullptr;
 };
@@ -139,7 +137,7 @@ public:
         delete body_;
     }
 
-    bool is_open() const noexcept { return body_ != nullptr && body_->lifetime != nullptr; }
+    bool is_open() const noexcept { return body_ != nullptr && body_->open.is_open(); }
 
     Result<void> check() const {
         if (is_open()) [[likely]]
@@ -160,7 +158,7 @@ public:
     [[gnu::always_inline]] void repeat(Step step) const {
         Body* const body = body_;
         if (body == nullptr) return;
-        while (body->lifetime != nullptr && step(body->value)) {
+        while (body->open.is_open() && step(body->value)) {
         }
     }
 
@@ -189,26 +187,42 @@ private:
 template <class Backend, bool leaks_in_child = false>
 class BackendOwner {
 public:
-    BackendOwner() = default; // the closed state
+    BackendOwner() noexcept { open_.close(); }
     explicit BackendOwner(std::unique_ptr<Backend> backend)
-        : lifetime_(Lifetime::make()), backend_(backend.release()) {}
+        : lifetime_(make_lifetime()), open_(lifetime_->flag()), backend_(backend.release()) {}
 
     // Borrows a backend, which must outlive this object. Handles created from this owner are closed along with it.
-    explicit BackendOwner(Backend& borrowed) : lifetime_(Lifetime::make()), backend_(&borrowed), owns_(false) {}
+    explicit BackendOwner(Backend& borrowed)
+        : lifetime_(make_lifetime()), open_(lifetime_->flag()), backend_(&borrowed), owns_(false) {}
 
     BackendOwner(BackendOwner&& other) noexcept
-        : lifetime_(std::move(other.lifetime_)), backend_(std::exchange(other.backend_, nullptr)),
-          creator_(other.creator_), owns_(other.owns_) {}
+        : lifetime_(std::move(other.lifetime_)), open_(other.open_), backend_(std::exchange(other.backend_, nullptr)),
+          creator_(other.creator_), owns_(other.owns_) {
+        other.open_.close();
+    }
     BackendOwner& operator=(BackendOwner&& other) noexcept {
         if (this == &other) return *this;
         reset();
         lifetime_ = std::move(other.lifetime_);
         backend_ = std::exchange(other.backend_, nullptr);
+        open_ = other.open_;
+        other.open_.close();
         creator_ = other.creator_;
         owns_ = other.owns_;
         return *this;
     }
     ~BackendOwner() { reset(); }
+
+    [[gnu::always_inline]] bool is_open() const noexcept {
+        return leaks_in_child ? open_.is_open() : backend_ != nullptr;
+    }
+
+    // Fails with Errc::closed after close(), after a move, and in a forked child.
+    [[gnu::always_inline]] Result<void> check() const {
+        if (is_open()) [[likely]]
+            return {};
+        return backend_ == nullptr ? store_is_closed() : CreatorProcess::inherited();
+    }
 
     // Null after close() and after a move.
     Backend* get() const noexcept { return backend_; }
@@ -228,6 +242,11 @@ public:
     }
 
 private:
+    static std::shared_ptr<Lifetime> make_lifetime() {
+        if constexpr (leaks_in_child) count_forks();
+        return Lifetime::make(leaks_in_child || Backend::provides.has(Capability::in_transaction));
+    }
+
     void end_lifetime() noexcept {
         // Stop event delivery first. In a monitored backend, which may be hidden behind type erasure, another thread
         // may be running the event hook, and the hook may use handles.
@@ -246,11 +265,13 @@ private:
             return;
         }
         end_lifetime();
+        open_.close();
         Backend* const backend = std::exchange(backend_, nullptr);
         if (owns_) delete backend;
     }
 
     std::shared_ptr<Lifetime> lifetime_{};
+    OpenFlag open_{};
     Backend* backend_ = nullptr;
     CreatorProcess creator_{};
     bool owns_ = true;

@@ -7,10 +7,15 @@
 
 namespace kvilt::detail {
 
-KVILT_DECL std::shared_ptr<Lifetime> Lifetime::make() { return std::make_shared<Lifetime>(); }
+KVILT_DECL std::shared_ptr<Lifetime> Lifetime::make(bool ends_at_fork) {
+    auto lifetime = std::make_shared<Lifetime>();
+    if (ends_at_fork) lifetime->open_.close_at_fork();
+    return lifetime;
+}
 
 KVILT_DECL void Lifetime::add(const std::shared_ptr<Lifetime>& lifetime, Link& link) noexcept {
     link.lifetime = lifetime;
+    link.open = lifetime->open_;
     const std::lock_guard lock(lifetime->list_lock_);
     link.older = std::exchange(lifetime->newest_, &link);
     if (link.older != nullptr) link.older->newer = &link;
@@ -19,6 +24,7 @@ KVILT_DECL void Lifetime::add(const std::shared_ptr<Lifetime>& lifetime, Link& l
 KVILT_DECL void Lifetime::release(Link& link) noexcept {
     const std::shared_ptr<Lifetime> lifetime = std::move(link.lifetime);
     if (lifetime == nullptr) return;
+    link.open.close();
     {
         const std::lock_guard lock(lifetime->list_lock_);
         (link.newer != nullptr ? link.newer->older : lifetime->newest_) = link.older;
@@ -34,8 +40,8 @@ KVILT_DECL void Lifetime::end() noexcept {
 
 KVILT_DECL std::unexpected<Error> handle_is_closed() {
     return failure(Errc::closed, "use store",
-                   "this handle was moved from, or its store was closed, or its transaction has ended; get a new one "
-                   "from an open store");
+                   "this handle was moved from, or its store was closed, or its transaction has ended, or it was "
+                   "inherited through fork(); get a new one from an open store");
 }
 
 KVILT_DECL void throw_handle_is_closed() {

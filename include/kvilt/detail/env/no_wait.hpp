@@ -9,6 +9,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/process.hpp>
 
 #include <cerrno>
 #include <sched.h>
@@ -21,22 +22,22 @@ class NoWait {
 public:
     // A buffered write normally only copies to the page cache, so it counts as waiting only if `is_durable` says that
     // the request has to wait for a sync anyway.
-    explicit NoWait(bool is_durable) noexcept : is_durable_(is_durable), outer_(std::exchange(current_, this)) {}
+    explicit NoWait(bool is_durable) noexcept : is_durable_(is_durable), outer_(std::exchange(current(), this)) {}
     NoWait(const NoWait&) = delete;
     NoWait& operator=(const NoWait&) = delete;
-    ~NoWait() { current_ = outer_; }
+    ~NoWait() { current() = outer_; }
 
-    static bool is_active() noexcept { return current_ != nullptr; }
-    static bool writes_on_this_thread() noexcept { return current_ != nullptr && !current_->is_durable_; }
+    static bool is_active() noexcept { return current() != nullptr; }
+    static bool writes_on_this_thread() noexcept { return current() != nullptr && !current()->is_durable_; }
 
     // Returns true if `error` came from would_wait(). The caller must then drop the error instead of reporting it,
     // because the owner of the scope will repeat the request.
-    static bool absorb(const Error& error) noexcept { return is_refusal(error) && (current_->must_repeat_ = true); }
-    static bool is_refusal(const Error& error) noexcept { return current_ != nullptr && error.os_code == EWOULDBLOCK; }
+    static bool absorb(const Error& error) noexcept { return is_refusal(error) && (current()->must_repeat_ = true); }
+    static bool is_refusal(const Error& error) noexcept { return current() != nullptr && error.os_code == EWOULDBLOCK; }
     bool must_repeat() const noexcept { return must_repeat_; }
 
 private:
-    static inline constinit thread_local NoWait* current_ = nullptr;
+    static NoWait*& current() noexcept { return ThreadState::current().no_wait; }
 
     bool is_durable_;
     mutable bool must_repeat_ = false;
@@ -60,21 +61,21 @@ template <class Mutex>
 // Tells a thread's owner when the thread has applied a write and is about to wait for its sync.
 class SyncObserver {
 public:
-    SyncObserver() noexcept : outer_(std::exchange(current_, this)) {}
+    SyncObserver() noexcept : outer_(std::exchange(current(), this)) {}
     SyncObserver(const SyncObserver&) = delete;
     SyncObserver& operator=(const SyncObserver&) = delete;
 
     static void notify() noexcept {
-        if (current_ != nullptr) current_->before_sync();
+        if (current() != nullptr) current()->before_sync();
     }
 
 protected:
-    ~SyncObserver() { current_ = outer_; }
+    ~SyncObserver() { current() = outer_; }
 
     virtual void before_sync() noexcept = 0;
 
 private:
-    static inline constinit thread_local SyncObserver* current_ = nullptr;
+    static SyncObserver*& current() noexcept { return ThreadState::current().sync_observer; }
 
     SyncObserver* outer_;
 };

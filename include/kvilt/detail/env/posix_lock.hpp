@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/env/fork_guard.hpp>
+#include <kvilt/detail/env/fork_counter.hpp>
 #include <kvilt/detail/env/posix_file.hpp>
 
 #include <algorithm>
@@ -42,7 +42,14 @@ private:
         KVILT_DECL void release_in_child();
     };
     static Registry& registry() {
-        static auto* const instance = new Registry; // leaked, because static stores unlock during exit
+        static auto* const instance = [] {
+            count_forks();
+            Process& process = Process::current();
+            const std::lock_guard lock(process.creating);
+            // Leaked, because static stores unlock during exit.
+            if (process.directory_locks == nullptr) process.directory_locks = new Registry;
+            return static_cast<Registry*>(process.directory_locks);
+        }();
         return *instance;
     }
 

@@ -50,7 +50,6 @@ KVILT_DECL void PosixDirectoryLock::Registry::release_in_child() {
         lock->file_ = {};
         lock->directory_ = {};
     }
-    detail::forks.fetch_add(1);
     mutex.unlock();
 }
 

@@ -9,21 +9,12 @@
 
 namespace kvilt::detail {
 
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> store_is_closed() {
-    return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
-}
-
 // A friend of every front end.
 struct BackendAccess {
-    // The precondition for a read.
-    template <class S>
-    [[gnu::always_inline]] static Result<void> check_usable(const S& store) {
-        return store.check_usable();
-    }
-    // The precondition for a call that writes or waits for a thread, which a forked child must not do.
+    // The precondition for every call: the store is open, and was not inherited through fork().
     template <class S>
     [[gnu::always_inline]] static Result<void> check(const S& store) {
-        return store.check_not_forked();
+        return store.check_usable();
     }
     template <class S>
     [[gnu::always_inline]] static auto& backend(S& store) {

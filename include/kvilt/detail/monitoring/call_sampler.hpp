@@ -101,7 +101,7 @@ private:
 
     Slot& slot() {
         if constexpr (Threads::many)
-            return slots_[detail::ThreadNumber::current() % slots];
+            return slots_[detail::ThreadNumber::place().in_block % slots];
         else
             return slots_[0];
     }

@@ -119,7 +119,7 @@ private:
     typename Pins::Slot& enter() {
         for (;;) {
             auto& pin = pins_.enter(entered_);
-            if (!closed_.load() || pin.depth > 1) [[likely]]
+            if (!closed_.load() || pins_.held_by_this_thread() > 1) [[likely]]
                 return pin;
             Pins::leave(pin);
             const std::lock_guard lock(closing_); // blocks until the gate reopens

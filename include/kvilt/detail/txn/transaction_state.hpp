@@ -45,8 +45,9 @@ void end_transaction(Lease<TransactionState<Backend>>* state) noexcept {
         state->unchecked().owner.lifetime()->abandon();
         return detail::leak(state);
     }
-    const HookDeferral deferral;
+    HookDeferral::begin();
     delete state;
+    HookDeferral::end();
 }
 
 } // namespace kvilt::detail

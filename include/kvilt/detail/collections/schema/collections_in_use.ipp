@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/core/erase.hpp>
+#include <kvilt/detail/core/process.hpp>
 
 namespace kvilt::collections {
 
@@ -50,10 +51,8 @@ KVILT_DECL std::size_t CollectionsInUse::count(std::uint64_t number) {
     return live;
 }
 
-inline constinit std::mutex creating_collections_in_use;
-
 KVILT_DECL std::shared_ptr<CollectionsInUse> CollectionsInUse::at(std::shared_ptr<void>& place) {
-    const std::lock_guard lock(creating_collections_in_use);
+    const std::lock_guard lock(detail::Process::current().creating);
     if (place == nullptr) place = std::make_shared<CollectionsInUse>();
     return std::static_pointer_cast<CollectionsInUse>(place);
 }

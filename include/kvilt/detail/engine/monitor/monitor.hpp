@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/call_scope.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
@@ -115,15 +116,17 @@ public:
     }
 
     // Returns true if this thread is running this store's hook.
-    bool in_hook() const noexcept { return running_ == this; }
+    bool in_hook() const noexcept { return RunningHook::exists_for(this); }
 
 private:
+    using RunningHook = detail::CallScope<detail::ScopeKind::hook>;
+
     static constexpr bool has_hook = !std::is_same_v<Hook, detail::NoHook>;
     static constexpr std::size_t waiting_max = 1024; // bounds the queue if the hook cannot keep up
 
     void call_hook(const Event& event) noexcept {
-        const void* const outer = std::exchange(running_, this);
         KVILT_TRY_BLOCK {
+            const RunningHook running(this);
             if constexpr (std::is_constructible_v<bool,
                                                   const Hook&>) { // for example a std::function, which may be empty
                 if (hook_) hook_(event);
@@ -133,10 +136,7 @@ private:
         }
         KVILT_CATCH(...) { // an exception from the hook must not disrupt the store
         }
-        running_ = outer;
     }
-
-    static inline constinit thread_local const void* running_ = nullptr;
 
     Hook hook_;
     const Clock* clock_ = nullptr;

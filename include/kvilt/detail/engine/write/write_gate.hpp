@@ -5,6 +5,7 @@
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/core/process.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 
 #include <algorithm>
@@ -46,7 +47,7 @@ public:
     // If admits() has just turned this thread away, blocks until the gate opens and returns true.
     bool wait_if_turned_away() {
         if constexpr (Threads::many)
-            if (std::exchange(turned_away_, false)) {
+            if (std::exchange(detail::ThreadState::current().turned_away, false)) {
                 detail::UniqueLock lock(mutex_);
                 while (closed_.load()) wait_for_change(lock);
                 return true;
@@ -59,7 +60,7 @@ public:
         detail::UniqueLock lock(mutex_);
         const Turn turn = next_turn_++;
         while (turn_ != turn) wait_for_change(lock);
-        owner_ = &turned_away_;
+        owner_ = detail::ThreadState::current().id;
         lease_ = lease;
         lease_end_ = LeaseClock::now() + lease;
         closed_.store(true);
@@ -82,8 +83,9 @@ public:
 private:
     [[gnu::cold, gnu::noinline]] bool admits_while_closed() {
         const detail::MutexLock lock(mutex_);
-        turned_away_ = closed_.load() && owner_ != &turned_away_;
-        return !turned_away_;
+        detail::ThreadState& thread = detail::ThreadState::current();
+        thread.turned_away = closed_.load() && owner_ != thread.id;
+        return !thread.turned_away;
     }
 
     void wait_for_change(std::unique_lock<std::mutex>& lock) KVILT_REQUIRES(mutex_) {
@@ -104,14 +106,12 @@ private:
         changed_.notify_all();
     }
 
-    static inline constinit thread_local bool turned_away_ = false; // its address identifies the thread
-
     std::atomic<bool> closed_{false}; // written only with mutex_ held
     detail::CheckedMutex<std::mutex> mutex_{};
     std::condition_variable changed_{};
     Turn turn_ KVILT_GUARDED_BY(mutex_) = 0; // the ticket that holds the gate, or will get it next
     Turn next_turn_ KVILT_GUARDED_BY(mutex_) = 0;
-    const void* owner_ KVILT_GUARDED_BY(mutex_) = nullptr;
+    std::uint64_t owner_ KVILT_GUARDED_BY(mutex_) = 0; // the id of the thread that closed the gate
     LeaseClock::duration lease_ KVILT_GUARDED_BY(mutex_){};
     LeaseClock::time_point lease_end_ KVILT_GUARDED_BY(mutex_){};
 };

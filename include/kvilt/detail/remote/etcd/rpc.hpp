@@ -6,6 +6,7 @@
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/process.hpp>
 
 #include <array>
 #include <cerrno>
@@ -29,7 +30,7 @@ public:
     static Result<RpcLibrary> start() {
         static const int registered = register_fork_handlers();
         if (registered != 0) kvilt::detail::throw_bad_alloc();
-        if (!inherited_) return RpcLibrary();
+        if (!kvilt::detail::Process::current().inherited_grpc) return RpcLibrary();
         return failure(Errc::io, "open store",
                        "this process was forked while gRPC was running in its parent, and gRPC does not survive "
                        "fork(): fork before the first store on etcd is opened, or call exec() in the child",
@@ -53,10 +54,10 @@ private:
         (void)grpc_is_initialized();
         const auto before = [] {
             mutex_.lock();
-            running_at_fork_ = inherited_ || grpc_is_initialized() != 0;
+            running_at_fork_ = kvilt::detail::Process::current().inherited_grpc || grpc_is_initialized() != 0;
         };
         const auto in_child = [] {
-            inherited_ = running_at_fork_;
+            kvilt::detail::Process::current().inherited_grpc = running_at_fork_;
             mutex_.unlock();
         };
         return ::pthread_atfork(before, [] { mutex_.unlock(); }, in_child);
@@ -64,7 +65,6 @@ private:
 
     static inline constinit std::mutex mutex_{}; // held across fork(), so that gRPC cannot start or stop
     static inline constinit bool running_at_fork_ = false;
-    static inline constinit bool inherited_ = false; // changes only while the process has one thread
 };
 
 // Owns one reference to a grpc_slice.

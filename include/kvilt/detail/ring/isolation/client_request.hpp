@@ -2,6 +2,7 @@
 // docs/decisions/0075-requests-finish-at-their-quorum.md
 #pragma once
 
+#include <kvilt/detail/core/process.hpp>
 #include <kvilt/detail/ring/isolation/mailbox.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
 
@@ -39,16 +40,16 @@ public:
 
     [[gnu::always_inline]] ClientRequest(Operation& operation, Kind kind, RequestTimers& timers) noexcept
         : operation_(operation), timers_(timers), kind_(kind) {
-        current_ = this;
+        kvilt::detail::ThreadState::current().client_request = this;
     }
     ClientRequest(const ClientRequest&) = delete;
     ClientRequest& operator=(const ClientRequest&) = delete;
     [[gnu::always_inline]] ~ClientRequest() {
-        current_ = nullptr;
+        kvilt::detail::ThreadState::current().client_request = nullptr;
         if (mailbox_ != nullptr) mailbox_->close();
     }
 
-    static ClientRequest* current() noexcept { return current_; }
+    static ClientRequest* current() noexcept { return kvilt::detail::ThreadState::current().client_request; }
 
     // Call this after starting the operation, unless it is done already.
     [[gnu::noinline]] void wait() {
@@ -86,7 +87,6 @@ public:
 
 private:
     static constexpr std::uint64_t hedge_interval_us = 20'000; // how soon a waiting request learns of a new suspect
-    static inline constinit thread_local ClientRequest* current_ = nullptr;
 
     Operation& operation_;
     RequestTimers& timers_;

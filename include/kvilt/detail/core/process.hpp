@@ -1,0 +1,139 @@
+// The state that all copies of kvilt in a process share.
+// docs/decisions/0082-a-guest-in-the-process.md
+//
+// The executable and each shared library (a "module") may have its own copy of every static and thread_local variable,
+// depending on symbol visibility and on the flags of dlopen(). State that must be unique therefore belongs in a store
+// or, failing that, in Process or ThreadState. Modules agree on those two without the help of symbols:
+//
+//   1. Each module has a Beacon in the initial image of its thread-local storage, which any other module can locate.
+//   2. All modules use the state of the first one, in load order, whose beacon has the same signature as their own.
+//      Different releases of kvilt, which cannot share a store anyway, therefore stay apart.
+//   3. That choice never changes, because new modules are appended to the list, and a module that contains kvilt is
+//      never unloaded. This also keeps valid the vtables, deleters and string literals that it leaves in a store.
+//   4. The state needs no constructor and has no destructor, so it is usable before and after main().
+//   5. No reference to a ThreadState is kept across a user's callback, which may resume on another thread.
+#pragma once
+
+#include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/core/spin_lock.hpp>
+#include <kvilt/version.hpp>
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+
+#if defined(__PIC__) && !defined(__PIE__)
+#include <dlfcn.h>
+#endif
+
+namespace kvilt::cluster {
+class ClientRequest;
+}
+
+namespace kvilt::detail {
+
+class NoWait;
+class SyncObserver;
+struct DeferredHook;
+
+// The entries of active CallScopes; see call_scope.hpp.
+struct alignas(64) ScopeBlock {
+    struct Entry {
+        std::atomic<std::uint64_t> owner{0}; // the thread and the kind of scope, or 0
+        std::atomic<const void*> subject{nullptr};
+    };
+    std::atomic<std::uint32_t> used{0}; // one bit per entry
+    std::atomic<ScopeBlock*> next{nullptr};
+    Entry entries[32]{};
+};
+
+struct Process {
+    static Process& current() noexcept;
+
+    std::uint32_t forks = 0;     // see fork_guard.hpp; changes only in a new child, which has one thread
+    bool inherited_grpc = false; // see etcd::RpcLibrary; changes like `forks`
+    // Held while an object is created on first use.
+    alignas(64) SpinLock creating{};
+    void* directory_locks = nullptr;                  // see PosixDirectoryLock
+    std::atomic<std::int64_t> expired_leases{0};      // see WorkTimer
+    std::atomic<std::uint64_t> last_thread_id{0};     // see ThreadState
+    std::atomic<std::uint64_t> thread_numbers[256]{}; // see ThreadNumber
+    ScopeBlock scopes[128]{};                         // threads are assigned to these in turn
+};
+
+struct ThreadState {
+    // Out of line and opaque, because compilers assume that a function stays on one thread, and would otherwise reuse
+    // the result after a fiber has moved.
+    [[gnu::noinline]] static ThreadState& current() noexcept {
+        static constinit thread_local ThreadState* found = nullptr;
+        asm volatile("");
+        return found != nullptr ? *found : find(found);
+    }
+
+    std::uint64_t id = 0; // starts at 1, and is never reused
+    ScopeBlock* scopes = nullptr;
+    NoWait* no_wait = nullptr;
+    SyncObserver* sync_observer = nullptr;
+    cluster::ClientRequest* client_request = nullptr;
+    DeferredHook* deferred_hooks = nullptr; // see HookDeferral
+    unsigned hook_deferring_locks = 0;
+    bool turned_away = false; // see WriteGate
+
+private:
+    [[gnu::cold]] KVILT_DECL static ThreadState& find(ThreadState*& found) noexcept;
+};
+
+struct Beacon {
+    std::uint64_t signature[4];
+    Process* process;
+    ThreadState& (*thread)() noexcept;
+};
+
+// Returns the first beacon in the process with the same signature as `own`.
+[[gnu::cold]] KVILT_DECL const Beacon& find_first_beacon(const Beacon& own) noexcept;
+
+// The copies that belong to this executable or shared library.
+struct [[gnu::visibility("hidden")]] ThisModule {
+    static const Beacon& first_beacon() noexcept {
+        static constinit std::atomic<const Beacon*> first{nullptr};
+        if (first.load() == nullptr) first.store(&find_first_beacon(beacon));
+        return *first.load();
+    }
+    static ThreadState& thread() noexcept {
+        static constinit thread_local ThreadState state{};
+        return state;
+    }
+
+#ifdef _LIBCPP_VERSION
+    static constexpr std::uint64_t standard_library = 1;
+#else
+    static constexpr std::uint64_t standard_library = 0;
+#endif
+    static constexpr std::uint64_t release =
+        (KVILT_VERSION_MAJOR * 1000 + KVILT_VERSION_MINOR) * 1000 + KVILT_VERSION_PATCH;
+
+    static inline constinit Process process{};
+    static constexpr Beacon initial_beacon{
+        {0x8f3a'd174'6c69'766b, 0x52c7'09be'e415'a69d, release, standard_library}, &process, &thread};
+    static inline constinit thread_local Beacon beacon = initial_beacon;
+
+#if defined(__PIC__) && !defined(__PIE__)
+    // Makes dlclose() leave this library in memory (invariant 3). It fails harmlessly in an executable.
+    static bool keep_loaded() noexcept {
+        Dl_info library{};
+        if (::dladdr(reinterpret_cast<void*>(&keep_loaded), &library) == 0) return false;
+        if (::dlopen(library.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE) != nullptr) return true;
+        static_cast<void>(::dlerror()); // the program must not find our error
+        return false;
+    }
+    [[gnu::used]] static inline const bool stays_loaded = keep_loaded();
+#endif
+};
+
+inline Process& Process::current() noexcept { return *ThisModule::first_beacon().process; }
+
+} // namespace kvilt::detail
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/core/process.ipp>
+#endif

@@ -1,0 +1,21 @@
+// A lock for a few instructions.
+#pragma once
+
+#include <atomic>
+#include <sched.h>
+
+namespace kvilt::detail {
+
+// Used instead of std::mutex in code that a threads::One store needs too.
+class SpinLock {
+public:
+    void lock() noexcept {
+        while (held_.exchange(true, std::memory_order_acquire)) ::sched_yield();
+    }
+    void unlock() noexcept { held_.store(false, std::memory_order_release); }
+
+private:
+    std::atomic<bool> held_{false};
+};
+
+} // namespace kvilt::detail

@@ -1,0 +1,115 @@
+// Checks callbacks that yield to other fibers or resume on another thread.
+#include <kvilt/core/storage/epoch.hpp>
+#include <kvilt/database.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../env/temporary_directory.hpp"
+#include <functional>
+#include <list>
+#include <sys/mman.h>
+#include <thread>
+#include <ucontext.h>
+
+using namespace kvilt;
+
+namespace {
+
+// Runs until its first yield() when it is constructed. Its stack is unmapped with it.
+class Fiber {
+public:
+    explicit Fiber(std::function<void(Fiber&)> body) : body_(std::move(body)) {
+        ::getcontext(&own_);
+        own_.uc_stack.ss_sp = stack_;
+        own_.uc_stack.ss_size = stack_bytes;
+        own_.uc_link = &caller_;
+        starting_ = this;
+        ::makecontext(&own_, [] { starting_->body_(*starting_); }, 0);
+        resume();
+    }
+    ~Fiber() { ::munmap(stack_, stack_bytes); }
+
+    void resume() { ::swapcontext(&caller_, &own_); }
+    void yield() { ::swapcontext(&own_, &caller_); }
+
+private:
+    static constexpr std::size_t stack_bytes = 256_KiB;
+    static inline Fiber* starting_ = nullptr;
+
+    std::function<void(Fiber&)> body_;
+    void* stack_ = ::mmap(nullptr, stack_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    ucontext_t own_{};
+    ucontext_t caller_{};
+};
+
+std::function<void(Fiber&)> yield_in_transaction(Database& db, Result<void>& result) {
+    return [&db, &result](Fiber& fiber) {
+        result = transact(db, [&](Transaction<>& t) {
+            t.put("key", "value");
+            t.view("key", [&](Bytes) { fiber.yield(); }).value();
+        });
+    };
+}
+
+} // namespace
+
+TEST_CASE("transactions on fibers may end in any order and on any thread") {
+    const TemporaryDirectory directory;
+    auto first = Database::open(directory / "first").value();
+    auto second = Database::open(directory / "second").value();
+    Result<void> results[3];
+    std::list<Fiber> fibers;
+    const auto begin = [&] {
+        fibers.emplace_back(yield_in_transaction(first, results[0]));
+        fibers.emplace_back(yield_in_transaction(second, results[1]));
+        const Fiber on_same_store(yield_in_transaction(first, results[2]));
+    };
+    const auto end = [&] {
+        for (; !fibers.empty(); fibers.pop_front()) fibers.front().resume();
+    };
+    SUBCASE("on one thread") { begin(), end(); }
+    SUBCASE("on another thread") { begin(), std::thread(end).join(); }
+    SUBCASE("after their first thread has exited") { std::thread(begin).join(), end(); }
+    CHECK((results[0] && results[1]));
+    REQUIRE(!results[2]);
+    CHECK(results[2].error() == Errc::invalid_argument);
+    CHECK(!detail::HookDeferral::is_active());
+    for (Database* const db : {&first, &second}) {
+        CHECK(db->get("key").value() == "value");
+        CHECK(Map<int, int>::open(*db, "numbers").value().put(1, 1));
+        CHECK(db->close());
+    }
+}
+
+TEST_CASE("fibers that yield in view() keep their values and keep the store open") {
+    const TemporaryDirectory directory;
+    auto db = Database::open(directory / "db").value();
+    db.put("key", "old").value();
+    std::list<Fiber> fibers;
+    int intact = 0;
+    for (int n = 0; n < 150; ++n) // more than one block of pins and of scopes
+        fibers.emplace_back([&](Fiber& fiber) {
+            db.view("key", [&](Bytes value) { fiber.yield(), intact += value == "old"; }).value();
+        });
+    db.put("key", "new").value();
+    db.flush().value();
+    for (; !fibers.empty(); fibers.pop_front()) {
+        REQUIRE(!db.close());
+        fibers.front().resume();
+    }
+    CHECK(intact == 150);
+    CHECK(db.close());
+}
+
+TEST_CASE("pins that always overlap on one thread do not stop reclamation") {
+    Epochs<threads::Many> epochs;
+    std::list<Epochs<threads::Many>::Pin> pins;
+    pins.emplace_back(epochs);
+    epochs.retire_delete(0, new int);
+    pins.emplace_back(epochs);
+    pins.pop_front();
+    epochs.collect();
+    CHECK(epochs.waiting() == 0);
+}
