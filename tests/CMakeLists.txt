@@ -281,6 +281,11 @@ add_test(NAME schema_hash_with_ubsan
         ${CMAKE_CURRENT_BINARY_DIR}/nested_structs.cpp)
 set_tests_properties(schema_hash_with_ubsan PROPERTIES LABELS house)
 
+add_test(NAME foreign_macros
+    COMMAND ${CMAKE_CXX_COMPILER} -std=c++23 -fsyntax-only -I${CMAKE_SOURCE_DIR}/include
+        ${CMAKE_CURRENT_SOURCE_DIR}/tidy/foreign_macros.cpp)
+set_tests_properties(foreign_macros PROPERTIES LABELS house)
+
 # Compile-fail tests. They run with the main compiler, and also with clang if the main compiler is g++.
 set(compilers ${CMAKE_CXX_COMPILER})
 find_program(KVILT_SECOND_COMPILER clang++-19)

@@ -20,6 +20,7 @@ inline constexpr std::pair<Text, Text> duplicable_variables[] = {
     {"conflict/expiring.hpp", "clock"},
     {"detail/env/lifetime.hpp", "endless"},
     {"detail/env/posix_mapping.hpp", "page_bytes"},
+    {"detail/remote/redis/key_list.hpp", "script"},
     {"detail/remote/redis/reply.hpp", "table"},
     {"detail/remote/redis/script.hpp", "script"},
     {"detail/remote/redis/tls.hpp", "made"},
@@ -103,6 +104,7 @@ inline Violations check_system_calls(Text header, Text text) {
             const std::size_t end = code.find_first_not_of(name_characters, found + 2);
             if (!Text(" (!{").contains(code[found - 1]) || end == Text::npos || code[end] != '(') continue;
             const Text name = code.substr(found + 2, end - found - 2);
+            if (name.find_first_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ") != Text::npos) continue; // OpenSSL or hiredis
             const auto allows = [&](const auto& row) { return row.first == header && has_word(row.second, name); };
             if (!has_word(unfiltered_functions, name) && std::ranges::none_of(confined_functions, allows))
                 violations.push_back(at(header, i + 1, std::string(name) + "() is not in tests/tidy/guest.hpp"));
@@ -113,6 +115,24 @@ inline Violations check_system_calls(Text header, Text text) {
             if (code.contains(start)) violations.push_back(at(header, i + 1, "use detail::start_worker()"));
     }
     return violations;
+}
+
+inline constexpr Text hides_macros = "#pragma once\n\n#include <kvilt/detail/core/hide_macros.def>\n";
+inline constexpr Text restores_macros = "\n#include <kvilt/detail/core/restore_macros.def>\n";
+
+inline Violations check_hides_macros(Text header, Text text) {
+    if (is_private(header) || header == "version.hpp") return {};
+    if (text.contains(hides_macros) && text.ends_with(restores_macros)) return {};
+    return {at(header, 1, "a public header includes hide_macros.def first and restore_macros.def last")};
+}
+
+// Returns the rest of each line that starts with `prefix`, up to any quotation mark.
+inline std::vector<Text> names_after(Text prefix, Text text) {
+    std::vector<Text> names;
+    for (const Text line : lines_of(text))
+        if (line.starts_with(prefix))
+            names.push_back(line.substr(0, line.find('"', prefix.size())).substr(prefix.size()));
+    return names;
 }
 
 } // namespace tidy

@@ -1,6 +1,7 @@
 // The rules that keep the header-only and the compiled form of the library equivalent.
 #pragma once
 
+#include "guest.hpp"
 #include "tidy.hpp"
 
 namespace tidy {
@@ -10,6 +11,7 @@ namespace tidy {
 inline Violations check_ipp(Text path, Text text, Text header, Text sources) {
     Violations violations;
     const std::string include = std::string("#include <kvilt/").append(path).append(">\n");
+    if (header.ends_with(restores_macros)) header.remove_suffix(restores_macros.size());
     if (!header.ends_with("#ifndef KVILT_SEPARATE_COMPILATION\n" + include + "#endif\n"))
         violations.push_back(at(path, 1, "its header must end by including it, unless KVILT_SEPARATE_COMPILATION"));
     if (!sources.contains(include) || sources.find(include) != sources.rfind(include))

@@ -373,6 +373,19 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
+    TEST_CASE("every public header hides and restores the macros of other libraries") {
+        CHECK(tidy::check_hides_macros("x.hpp", tidy::hides_macros).size() == 1);
+        expect_none([](const File& file, std::size_t& checked) {
+            if (!file.is_header() || !file.path.ends_with(".hpp")) return tidy::Violations{};
+            ++checked;
+            return tidy::check_hides_macros(file.below_kvilt(), file.text);
+        });
+        const std::string hide = read_file(root / "include/kvilt/detail/core/hide_macros.def");
+        const std::string restore = read_file(root / "include/kvilt/detail/core/restore_macros.def");
+        CHECK(tidy::names_after("#pragma push_macro(\"", hide) == tidy::names_after("#undef ", hide));
+        CHECK(tidy::names_after("#pragma pop_macro(\"", restore) == tidy::names_after("#undef ", hide));
+    }
+
     TEST_CASE("lines of code are short and clean") {
         expect_none([](const File& file, std::size_t& checked) {
             if (!file.is_code()) return tidy::Violations{};
