@@ -11,6 +11,7 @@
 #include <kvilt/detail/table/bulk_run.hpp>
 #include <kvilt/detail/table/sort_records.hpp>
 #include <kvilt/env/executor.hpp>
+#include <kvilt/front/batch_writer.hpp>
 
 #include <algorithm>
 #include <memory>
