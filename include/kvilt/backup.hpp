@@ -2,6 +2,8 @@
 // docs/guides/backup.md, docs/formats/backup.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/backend/backend.hpp>
 #include <kvilt/detail/backup/backup_nodes.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
@@ -322,3 +324,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/backup.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

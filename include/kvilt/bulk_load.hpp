@@ -2,6 +2,8 @@
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/batch.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
@@ -483,3 +485,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

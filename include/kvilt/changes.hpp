@@ -12,6 +12,8 @@
 // docs/guides/change_feed.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
@@ -201,3 +203,5 @@ template <class S, class Key>
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

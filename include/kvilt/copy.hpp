@@ -10,6 +10,8 @@
 // docs/guides/moving_data.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/changes.hpp>
 #include <kvilt/detail/transfer/copy_in_parts.hpp>
 
@@ -155,3 +157,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,8 +2,12 @@
 // docs/guides/database.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/database/handle.hpp>
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/default_store.hpp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/database.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/database/handle.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
@@ -41,3 +43,5 @@ extern template Result<Database> Database::open<>(const std::string&, const Data
 #endif
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/key_value.md, docs/formats/manifest.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/engine/node_owner.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
@@ -55,3 +57,5 @@ struct DestroyOptions {
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/destroy.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

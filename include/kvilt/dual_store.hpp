@@ -10,6 +10,8 @@
 // docs/guides/moving_data.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/transfer/dual_backend.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/front/writes.hpp>
@@ -136,3 +138,5 @@ template <class From, class To>
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -6,6 +6,8 @@
 // docs/guides/etcd_and_redis.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/remote/etcd/change_feed.hpp>
 #include <kvilt/detail/remote/etcd/transaction.hpp>
@@ -94,3 +96,5 @@ template <class Use>
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

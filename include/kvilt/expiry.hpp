@@ -4,6 +4,8 @@
 // docs/guides/maps.md, docs/policies/conflict.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/expiring_last_write_wins.hpp>
 #include <kvilt/detail/engine/expiry/expiry.hpp>
@@ -21,3 +23,5 @@ struct TablesOf<P> {
 
 } // namespace kvilt::engine
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

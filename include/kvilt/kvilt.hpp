@@ -5,6 +5,8 @@
 // for replication, <kvilt/monitoring.hpp>, <kvilt/backup.hpp> and <kvilt/table/compression_lz4.hpp>.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/codec/key_range.hpp>
 #include <kvilt/codec/value_codec.hpp>
@@ -40,3 +42,5 @@
 #include <kvilt/table/reads_cached.hpp>
 #include <kvilt/transaction.hpp>
 #include <kvilt/version.hpp>
+
+#include <kvilt/detail/core/restore_macros.def>

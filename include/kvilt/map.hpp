@@ -2,6 +2,8 @@
 // docs/guides/maps.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/collections/map.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
 
@@ -57,3 +59,5 @@ template <class S>
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

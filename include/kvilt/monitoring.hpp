@@ -5,6 +5,8 @@
 // docs/guides/monitoring.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/engine/monitor/monitored_backend.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/detail/txn/transaction_backend.hpp>
@@ -93,3 +95,5 @@ private:
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/choosing_policies.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>
@@ -46,3 +48,5 @@ using Bitcask = Store<memtable::Hash<>, log::Mapped>;
 using LevelDb = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Leveled, filter::Bloom<10>>>;
 
 } // namespace kvilt::presets
+
+#include <kvilt/detail/core/restore_macros.def>

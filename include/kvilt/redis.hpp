@@ -3,6 +3,8 @@
 // docs/guides/etcd_and_redis.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/remote/redis/backend.hpp>
 #include <kvilt/remote/store.hpp>
 
@@ -32,3 +34,5 @@ struct Redis {
 };
 
 } // namespace kvilt::remote
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/policies/replication.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
@@ -28,3 +30,5 @@ struct ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict> {
 };
 
 } // namespace kvilt::detail
+
+#include <kvilt/detail/core/restore_macros.def>

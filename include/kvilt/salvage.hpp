@@ -6,6 +6,8 @@
 // docs/guides/salvage.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/salvage/salvager.hpp>
 #include <kvilt/store.hpp>
@@ -87,3 +89,5 @@ template <class S>
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

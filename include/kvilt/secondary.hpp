@@ -2,6 +2,8 @@
 // docs/guides/processes.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/database.hpp>
 #include <kvilt/detail/secondary/secondary_backend.hpp>
 #include <kvilt/env/posix.hpp>
@@ -132,3 +134,5 @@ template <class S, class Handle = SecondaryOf<S>>
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

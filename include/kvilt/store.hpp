@@ -1,6 +1,8 @@
 // Store, the key-value store that is composed of six policies. Start reading here.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/compose/assemble.hpp>
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/overwrite.hpp>
@@ -227,3 +229,5 @@ struct Assembled<Ps...> {
 using compose::explain;
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -3,6 +3,8 @@
 // docs/guides/maps.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/collections/table.hpp>
 
 #include <string>
@@ -69,3 +71,5 @@ template <class S>
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/decisions/0029-the-log-tells-of-conflicts.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
@@ -350,3 +352,5 @@ auto transact(S&, Function&&, const TransactionOptions& = {}) {
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -3,6 +3,8 @@
 // docs/design/backend.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/policy.hpp>
@@ -240,3 +242,5 @@ concept TransactionOf = Backend<T> && Provides<T, Capability::in_transaction> &&
                         };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/codecs.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/codec.hpp>
 
 #include <concepts>
@@ -60,3 +62,5 @@ public:
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

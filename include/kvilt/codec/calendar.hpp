@@ -3,6 +3,8 @@
 // docs/guides/codecs.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/codec/schema_text.hpp>
 #include <kvilt/detail/codec/stored_as.hpp>
 
@@ -139,3 +141,5 @@ struct KeySchema<T> : KeySchema<typename Calendar<T>::Stored> {};
 
 } // namespace kvilt::typed
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

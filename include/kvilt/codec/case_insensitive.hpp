@@ -2,6 +2,8 @@
 // docs/guides/codecs.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/detail/codec/stored_as.hpp>
 
@@ -74,3 +76,5 @@ struct ValueCodec<CaseInsensitive> : typed::StoredAsCodec<CaseInsensitive, typed
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

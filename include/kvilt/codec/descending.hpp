@@ -2,6 +2,8 @@
 // docs/guides/codecs.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/codec/schema_text.hpp>
 #include <kvilt/detail/codec/stored_as.hpp>
@@ -126,3 +128,5 @@ struct ValueCodec<Descending<T>> : typed::StoredAsCodec<Descending<T>, typed::Un
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/schema_migrations.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <string_view>
 
 namespace kvilt {
@@ -25,3 +27,5 @@ template <class Enum>
 inline constexpr std::string_view unstored_enumerators{};
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // arrays, vectors and structs of those types. Specialize KeyCodec for other types.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/codec/decode_failure.hpp>
 #include <kvilt/detail/codec/key_parts.hpp>
 
@@ -70,3 +72,5 @@ struct KeyCodec<T> {
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

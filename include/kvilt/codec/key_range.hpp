@@ -2,6 +2,8 @@
 // docs/guides/key_value.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 
@@ -78,3 +80,5 @@ template <class Key, class... Fields>
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

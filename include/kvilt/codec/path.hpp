@@ -3,6 +3,8 @@
 // docs/guides/codecs.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/detail/codec/stored_as.hpp>
 
@@ -75,3 +77,5 @@ struct ValueCodec<std::filesystem::path> : typed::StoredAsCodec<std::filesystem:
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

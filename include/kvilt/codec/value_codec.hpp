@@ -2,6 +2,8 @@
 // containers and structs of those types, which can be nested. Specialize ValueCodec for other types.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/codec/containers.hpp>
 #include <kvilt/detail/codec/decode_failure.hpp>
 #include <kvilt/detail/codec/value_parts.hpp>
@@ -128,3 +130,5 @@ struct ValueCodec<T> {
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/change_feed.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <string>
 
 namespace kvilt {
@@ -24,3 +26,5 @@ struct RenamedCollection {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

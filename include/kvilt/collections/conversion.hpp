@@ -2,6 +2,8 @@
 // docs/guides/schema_migrations.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/upgrade.hpp>
 
@@ -249,3 +251,5 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

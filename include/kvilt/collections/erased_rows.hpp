@@ -2,6 +2,8 @@
 // docs/guides/change_feed.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/core/row_key.hpp>
@@ -44,3 +46,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/formats/maps.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/collections/schema/key_fields.hpp>
 
 #include <string>
@@ -55,3 +57,5 @@ struct PrimaryKey {
 struct AutoIncrement {};
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Query, a range query over a map or table.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/page_token.hpp>
@@ -578,3 +580,5 @@ auto make_query(Source source, Bytes prefix, const Named&... named) {
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/schema_migrations.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <string>
 #include <string_view>
 
@@ -30,3 +32,5 @@ inline SchemaEdit dropped(std::string_view field) { return {std::string(field), 
 inline SchemaEdit renumbered() { return {}; }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/formats/maps.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/collections/primary_key.hpp>
 #include <kvilt/detail/collections/schema/index_on.hpp>
 
@@ -47,3 +49,5 @@ template <collections::KeyName name, std::uint32_t version, auto function>
 inline constexpr collections::ComputedKey<name, version, function> computed{};
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/formats/maps.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/collections/conversion.hpp>
 #include <kvilt/collections/query.hpp>
 #include <kvilt/collections/upgrade.hpp>
@@ -862,3 +864,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/schema_migrations.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/collections/conversion.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
 
@@ -123,3 +125,5 @@ template <class S, class... Declarations>
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

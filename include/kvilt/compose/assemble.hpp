@@ -1,6 +1,8 @@
 // Builds a store type from policies given in any order, with defaults for the remaining slots.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/policy.hpp>
 
 #include <type_traits>
@@ -83,3 +85,5 @@ template <class... Policies>
 using assemble = typename compose::Assembled<Policies...>::type;
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

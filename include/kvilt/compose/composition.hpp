@@ -2,6 +2,8 @@
 // docs/reference/composition.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/compose/facts.hpp>
@@ -158,3 +160,5 @@ struct Composition {
 };
 
 } // namespace kvilt::compose
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/reference/composition.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/detail/compose/option_text.hpp>
 
@@ -88,3 +90,5 @@ namespace kvilt {
 using compose::describe;
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

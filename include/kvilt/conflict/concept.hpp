@@ -2,6 +2,8 @@
 // See docs/policies/conflict.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/storage/deadline.hpp>
@@ -136,3 +138,5 @@ concept expires_without_leader = has_deadlines<C> && requires(const Cell& cell, 
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

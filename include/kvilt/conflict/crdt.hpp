@@ -2,6 +2,8 @@
 // See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/detail/conflict/crdt_parts.hpp>
@@ -273,3 +275,5 @@ private:
 };
 
 } // namespace kvilt::conflict
+
+#include <kvilt/detail/core/restore_macros.def>

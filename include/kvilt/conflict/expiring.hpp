@@ -2,6 +2,8 @@
 // See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/storage/deadline.hpp>
@@ -68,3 +70,5 @@ struct Expiring {
 } // namespace conflict
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/core/ring_ttl_options.hpp>
@@ -87,3 +89,5 @@ private:
 };
 
 } // namespace kvilt::conflict
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The default conflict policy: each write replaces the previous value.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/concept.hpp>
 
 namespace kvilt::conflict {
@@ -32,3 +34,5 @@ struct Overwrite {
 };
 
 } // namespace kvilt::conflict
+
+#include <kvilt/detail/core/restore_macros.def>

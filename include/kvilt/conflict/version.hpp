@@ -2,6 +2,8 @@
 // See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
@@ -134,3 +136,5 @@ private:
 };
 
 } // namespace kvilt::conflict
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The kinds of write stall and of background work that events and metrics report.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <cstddef>
 #include <cstdint>
 
@@ -35,3 +37,5 @@ enum class Task : std::uint8_t {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Batch, a group of writes that is committed atomically.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/record.hpp>
@@ -192,3 +194,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/core/batch.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

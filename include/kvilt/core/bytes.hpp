@@ -1,6 +1,8 @@
 // Byte strings, their size limits, and literals for sizes.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/platform.hpp>
 
 #include <cstddef>
@@ -40,3 +42,5 @@ consteval std::size_t operator""_GiB(unsigned long long n) { return static_cast<
 } // namespace literals
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The customization points for typed keys and values. Codecs for common types are in codec/.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/coding.hpp>
@@ -205,3 +207,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

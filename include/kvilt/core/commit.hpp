@@ -2,6 +2,8 @@
 // docs/guides/change_feed.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/core/row_key.hpp>
@@ -116,3 +118,5 @@ Result<void> pass_on(Batch& records, std::string position, Use& use) {
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Consistency levels, which set how many replicas must respond to a request.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -72,3 +74,5 @@ inline constexpr LevelTag<ConsistencyLevel::linearizable> linearizable{};
 } // namespace level
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

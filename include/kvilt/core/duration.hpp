@@ -2,6 +2,8 @@
 // when converted from another unit.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/core/floats.hpp>
 
@@ -112,3 +114,5 @@ inline Deadline system_time() noexcept {
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The error type and its codes.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/platform.hpp>
 
 #include <cstdint>
@@ -127,3 +129,5 @@ inline std::string to_string(const Error& error) { return error.message(); }
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/core/error.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Latency histograms with logarithmic buckets. Percentiles overestimate by at most 12.5%.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/floats.hpp>
@@ -116,3 +118,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

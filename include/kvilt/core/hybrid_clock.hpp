@@ -1,6 +1,8 @@
 // The hybrid logical clock (HLC) that nodes use to timestamp writes.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/threads.hpp>
@@ -164,3 +166,5 @@ concept ClockPolicy = requires(typename C::template Source<threads::One>& clock,
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

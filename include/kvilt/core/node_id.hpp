@@ -1,6 +1,8 @@
 // Identifiers and specifications for the nodes of a ring.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 
 #include <algorithm>
@@ -81,3 +83,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

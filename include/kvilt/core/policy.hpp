@@ -1,6 +1,8 @@
 // The declarations that all policies have in common: slot, capabilities and options.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/result.hpp>
 
 #include <concepts>
@@ -224,3 +226,5 @@ concept Policy = requires(const typename P::Options& options) {
 struct NoOptions {};
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Key ranges for scans and range deletions.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/codec.hpp>
 
 #include <cstdint>
@@ -83,3 +85,5 @@ enum class KeySpace : bool {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

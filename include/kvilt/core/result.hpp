@@ -1,6 +1,8 @@
 // Result<T> holds a value or an Error. A missing key is reported as an empty std::optional, not as an error.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/error.hpp>
 
 #include <concepts>
@@ -186,3 +188,5 @@ template <class R>
     if (!result.has_value()) return ::kvilt::detail::take_error(result.error());                                       \
     auto name = std::move(*result)
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

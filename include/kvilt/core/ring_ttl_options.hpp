@@ -1,6 +1,8 @@
 // The put options of a ring with TTLs.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/ttl_options.hpp>
 
@@ -35,3 +37,5 @@ struct ExpiringRingWriteOptions {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

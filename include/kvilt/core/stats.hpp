@@ -1,6 +1,8 @@
 // The counters and sizes that every store reports.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/platform.hpp>
 
 #include <cstddef>
@@ -123,3 +125,5 @@ struct Stats {
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/core/stats.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The threading models. The user passes one to the memtable policy, and the rest of the store follows that choice.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <atomic>
 #include <concepts>
 #include <mutex>
@@ -95,3 +97,5 @@ concept ThreadsTag = requires {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

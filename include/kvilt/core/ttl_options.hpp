@@ -1,6 +1,8 @@
 // The write options of a store with TTLs. This header includes no policy, so that Database can use it.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 
@@ -45,3 +47,5 @@ struct ExpiringWriteOptions {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The write options of a store without replication.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <type_traits>
 
 namespace kvilt {
@@ -34,3 +36,5 @@ struct WriteOptions {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

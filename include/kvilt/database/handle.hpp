@@ -2,6 +2,8 @@
 // docs/guides/database.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/database/options.hpp>
 #include <kvilt/detail/database/backend_adapter.hpp>
 #include <kvilt/detail/database/erased_backend.hpp>
@@ -153,3 +155,5 @@ extern template void detail::BackendOwner<detail::DatabaseTransaction>::reset() 
 #endif
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The options of Database::open(). For policy-specific options, open a DefaultStore and convert it to a Database.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/duration.hpp>
 
@@ -42,3 +44,5 @@ struct DatabaseOptions {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The clock interface that stores use, so that tests can replace the clock.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 
 #include <cstdint>
@@ -28,3 +30,5 @@ public:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // as a real one.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/env/clock.hpp>
 #include <kvilt/env/executor.hpp>
 #include <kvilt/env/file_system.hpp>
@@ -29,3 +31,5 @@ struct Environment {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The interface for background work, so that tests can control when it runs.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
@@ -69,3 +71,5 @@ namespace detail {
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

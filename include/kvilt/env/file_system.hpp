@@ -2,6 +2,8 @@
 // system call.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/storage/checksum.hpp>
@@ -312,3 +314,5 @@ KVILT_DECL void remove_if_possible(FileSystem& files, const std::string& path) n
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/env/file_system.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

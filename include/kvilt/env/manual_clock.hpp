@@ -1,6 +1,8 @@
 // A clock that only moves when a test moves it.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/env/clock.hpp>
 
 #include <atomic>
@@ -43,3 +45,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // An executor for deterministic tests.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/env/clock.hpp>
 #include <kvilt/env/executor.hpp>
@@ -93,3 +95,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/env/manual_executor.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

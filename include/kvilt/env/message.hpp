@@ -1,6 +1,8 @@
 // The messages that the nodes of a ring exchange.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/error.hpp>
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/core/storage/deadline.hpp>
@@ -201,3 +203,5 @@ protected:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

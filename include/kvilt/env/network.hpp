@@ -2,6 +2,8 @@
 // also delays, duplicates and drops messages.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/env/message.hpp>
 
 namespace kvilt {
@@ -53,3 +55,5 @@ public:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

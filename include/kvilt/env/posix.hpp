@@ -1,6 +1,8 @@
 // Defines Environment::system(), the default environment of a store.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/env/posix_clock.hpp>
 #include <kvilt/detail/env/posix_file_system.hpp>
 #include <kvilt/detail/env/posix_random.hpp>
@@ -22,3 +24,5 @@ inline Environment Environment::system() {
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

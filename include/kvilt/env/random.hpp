@@ -1,6 +1,8 @@
 // The interface for random numbers, which stores use for their identities and for seeds.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <cstdint>
 
 namespace kvilt {
@@ -18,3 +20,5 @@ public:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

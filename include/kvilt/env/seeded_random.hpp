@@ -1,6 +1,8 @@
 // A deterministic random number source for tests.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/env/random.hpp>
 
@@ -21,3 +23,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // pulls in <sstream>, which would slow down the compilation of every user file.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/env/executor.hpp>
 
@@ -79,3 +81,5 @@ public:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/env/thread_executor.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

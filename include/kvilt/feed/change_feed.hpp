@@ -2,6 +2,8 @@
 // docs/decisions/0036-followers-read-the-log.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/commit.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/engine/engine.hpp>
@@ -252,3 +254,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // BatchWriter, returned by Batch::in(store), for batched writes that need information from the store.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/batch.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
@@ -66,3 +68,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/key_value.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/front/scan_range.hpp>
 
 #include <cstddef>
@@ -114,3 +116,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

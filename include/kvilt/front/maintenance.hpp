@@ -2,6 +2,8 @@
 // docs/design/backend.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 
@@ -196,3 +198,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/design/backend.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/detail/backend/operations.hpp>
@@ -351,3 +353,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

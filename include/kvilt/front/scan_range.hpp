@@ -1,6 +1,8 @@
 // The range that scan() returns.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
@@ -301,3 +303,5 @@ auto make_scan_range(const std::shared_ptr<Lifetime>& lifetime, Make make) {
 } // namespace detail
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Snapshots: consistent point-in-time views of a store.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
@@ -86,3 +88,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/log.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/log/anonymous_memory.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
@@ -110,3 +112,5 @@ struct Buffered {
 };
 
 } // namespace kvilt::log
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/log.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/storage/frame.hpp>
 #include <kvilt/core/threads.hpp>
@@ -256,3 +258,5 @@ inline void LogScan::truncate(LogPosition position) {
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

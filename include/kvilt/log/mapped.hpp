@@ -2,6 +2,8 @@
 // See docs/policies/log.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
@@ -111,3 +113,5 @@ KVILT_PRECOMPILED(detail::SegmentFilePool<threads::One, detail::MappedMemory>);
 KVILT_PRECOMPILED(detail::SegmentFilePool<threads::Many, detail::MappedMemory>);
 
 } // namespace kvilt::log
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/log.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/pages.hpp>
@@ -303,3 +305,5 @@ KVILT_PRECOMPILED(None::Log<threads::One>);
 KVILT_PRECOMPILED(None::Log<threads::Many>);
 
 } // namespace kvilt::log
+
+#include <kvilt/detail/core/restore_macros.def>

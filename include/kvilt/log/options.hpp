@@ -2,6 +2,8 @@
 // See docs/policies/log.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/log/segment_table.hpp>
 
@@ -44,3 +46,5 @@ struct Options {
 };
 
 } // namespace kvilt::log
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/log.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/log/history_files.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
@@ -207,3 +209,5 @@ struct WithHistory {
 };
 
 } // namespace kvilt::log
+
+#include <kvilt/detail/core/restore_macros.def>

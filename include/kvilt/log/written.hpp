@@ -2,6 +2,8 @@
 // See docs/policies/log.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/log/anonymous_memory.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
@@ -63,3 +65,5 @@ KVILT_PRECOMPILED(detail::SegmentFilePool<threads::One, detail::WrittenMemory>);
 KVILT_PRECOMPILED(detail::SegmentFilePool<threads::Many, detail::WrittenMemory>);
 
 } // namespace kvilt::log
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/memtable.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/memtable/art_index.hpp>
 #include <kvilt/memtable/options.hpp>
 
@@ -48,3 +50,5 @@ struct Art {
 };
 
 } // namespace kvilt::memtable
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/memtable.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/memtable/ghost_keys.hpp>
 #include <kvilt/detail/memtable/hash_index.hpp>
 #include <kvilt/memtable/options.hpp>
@@ -85,3 +87,5 @@ struct Cache {
 };
 
 } // namespace kvilt::memtable
+
+#include <kvilt/detail/core/restore_macros.def>

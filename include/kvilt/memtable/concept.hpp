@@ -2,6 +2,8 @@
 // See docs/policies/memtable.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/core/storage/record.hpp>
@@ -86,3 +88,5 @@ concept SteppedLookupIndex = std::default_initializable<typename Index::SteppedL
                              };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/memtable.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/memtable/hash_index.hpp>
 #include <kvilt/memtable/options.hpp>
 
@@ -45,3 +47,5 @@ struct Hash {
 };
 
 } // namespace kvilt::memtable
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/memtable.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/memtable/concept.hpp>
 
 namespace kvilt::memtable {
@@ -33,3 +35,5 @@ inline Result<void> validate_options(const Options& options) {
 }
 
 } // namespace kvilt::memtable
+
+#include <kvilt/detail/core/restore_macros.def>

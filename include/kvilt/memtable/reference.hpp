@@ -2,6 +2,8 @@
 // See docs/policies/memtable.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/memtable/options.hpp>
 
@@ -128,3 +130,5 @@ private:
 };
 
 } // namespace kvilt::memtable
+
+#include <kvilt/detail/core/restore_macros.def>

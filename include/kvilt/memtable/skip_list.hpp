@@ -2,6 +2,8 @@
 // See docs/policies/memtable.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/node_pool.hpp>
@@ -235,3 +237,5 @@ private:
 };
 
 } // namespace kvilt::memtable
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/monitoring.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/activity.hpp>
 #include <kvilt/core/duration.hpp>
 
@@ -130,3 +132,5 @@ struct Event {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

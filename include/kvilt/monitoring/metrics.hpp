@@ -2,6 +2,8 @@
 // docs/guides/monitoring.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/error.hpp>
 #include <kvilt/core/histogram.hpp>
 #include <kvilt/core/stats.hpp>
@@ -137,3 +139,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/monitoring/metrics.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/core/policy.hpp>
@@ -83,3 +85,5 @@ Result<void> check_nodes(const typename P::Options& options, std::size_t replica
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

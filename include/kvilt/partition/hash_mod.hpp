@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/partition/node_list.hpp>
 #include <kvilt/detail/partition/slot_assignment.hpp>
@@ -95,3 +97,5 @@ struct HashMod {
 };
 
 } // namespace kvilt::partition
+
+#include <kvilt/detail/core/restore_macros.def>

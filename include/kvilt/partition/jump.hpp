@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/partition/fixed_slots.hpp>
 
 namespace kvilt::partition {
@@ -113,3 +115,5 @@ struct Jump {
 };
 
 } // namespace kvilt::partition
+
+#include <kvilt/detail/core/restore_macros.def>

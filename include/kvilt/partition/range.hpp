@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/partition/node_list.hpp>
 #include <kvilt/detail/partition/slot_assignment.hpp>
 #include <kvilt/detail/partition/split_index.hpp>
@@ -139,3 +141,5 @@ inline Result<void> Range::validate(const Options& options) {
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/partition/range.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/partition/fixed_slots.hpp>
 #include <kvilt/detail/partition/slot_assignment.hpp>
 #include <kvilt/partition/concept.hpp>
@@ -113,3 +115,5 @@ struct RedisSlots {
 };
 
 } // namespace kvilt::partition
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/partition/fixed_slots.hpp>
 
@@ -162,3 +164,5 @@ struct Rendezvous {
 };
 
 } // namespace kvilt::partition
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/partition/node_list.hpp>
 #include <kvilt/partition/concept.hpp>
@@ -144,3 +146,5 @@ struct Ring {
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/partition/ring.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/partition/concept.hpp>
 
 namespace kvilt::partition {
@@ -39,3 +41,5 @@ struct ScatterGather {
 };
 
 } // namespace kvilt::partition
+
+#include <kvilt/detail/core/restore_macros.def>

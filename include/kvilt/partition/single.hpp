@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/partition/node_list.hpp>
 #include <kvilt/partition/concept.hpp>
 #include <kvilt/partition/topology.hpp>
@@ -75,3 +77,5 @@ struct Single {
 };
 
 } // namespace kvilt::partition
+
+#include <kvilt/detail/core/restore_macros.def>

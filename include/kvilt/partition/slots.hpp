@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/partition/fixed_slots.hpp>
 #include <kvilt/detail/partition/read_node_list.hpp>
 #include <kvilt/detail/partition/slot_table.hpp>
@@ -99,3 +101,5 @@ struct Slots {
 };
 
 } // namespace kvilt::partition
+
+#include <kvilt/detail/core/restore_macros.def>

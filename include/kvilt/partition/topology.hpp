@@ -2,6 +2,8 @@
 // See docs/policies/partition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/node_id.hpp>
 
 #include <algorithm>
@@ -93,3 +95,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/partition/topology.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

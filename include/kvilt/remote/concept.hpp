@@ -2,6 +2,8 @@
 // See docs/guides/etcd_and_redis.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/backend/backend.hpp>
 
 #include <concepts>
@@ -27,3 +29,5 @@ concept Engine = requires(const typename E::Options& options, typename E::Backen
 };
 
 } // namespace kvilt::remote
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/guides/etcd_and_redis.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <cstdint>
 #include <string>
 
@@ -42,3 +44,5 @@ enum class KeyLayout : std::uint8_t {
 };
 
 } // namespace kvilt::remote
+
+#include <kvilt/detail/core/restore_macros.def>

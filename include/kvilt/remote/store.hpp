@@ -2,6 +2,8 @@
 // See docs/guides/etcd_and_redis.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/compose/assemble.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
@@ -91,3 +93,5 @@ struct Assembled<E> {
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

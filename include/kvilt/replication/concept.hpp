@@ -2,6 +2,8 @@
 // See docs/policies/replication.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/policy.hpp>
 #include <kvilt/replication/slow_disks.hpp>
@@ -77,3 +79,5 @@ template <class R>
 inline constexpr std::size_t sites_of<R> = R::sites;
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/replication.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/replication/concept.hpp>
 
@@ -124,3 +126,5 @@ private:
 };
 
 } // namespace kvilt::replication
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/replication.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/replication/quorum.hpp>
 
@@ -150,3 +152,5 @@ private:
 };
 
 } // namespace kvilt::replication
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The replication policy for stores with a single copy of each key.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/replication/concept.hpp>
 
 namespace kvilt::replication {
@@ -28,3 +30,5 @@ struct None {
 };
 
 } // namespace kvilt::replication
+
+#include <kvilt/detail/core/restore_macros.def>

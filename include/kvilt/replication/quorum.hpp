@@ -1,6 +1,8 @@
 // Leaderless replication with read and write quorums.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/replication/concept.hpp>
 
@@ -170,3 +172,5 @@ struct volatile_replicas : Replication {
 };
 
 } // namespace kvilt::unsafe
+
+#include <kvilt/detail/core/restore_macros.def>

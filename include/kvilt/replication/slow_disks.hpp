@@ -2,6 +2,8 @@
 // See docs/guides/slow_disks.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/result.hpp>
@@ -42,3 +44,5 @@ struct SlowDiskOptions {
 };
 
 } // namespace kvilt::replication
+
+#include <kvilt/detail/core/restore_macros.def>

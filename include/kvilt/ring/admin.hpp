@@ -1,6 +1,8 @@
 // The administrative interface of a ring: status, starting and stopping nodes, repair and membership changes.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/ring/maintenance/health.hpp>
 #include <kvilt/detail/ring/maintenance/member_changes.hpp>
@@ -547,3 +549,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

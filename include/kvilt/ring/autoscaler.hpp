@@ -2,6 +2,8 @@
 // See docs/policies/replication.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/floats.hpp>
 #include <kvilt/ring.hpp>
 
@@ -176,3 +178,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

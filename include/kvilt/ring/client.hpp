@@ -1,6 +1,8 @@
 // Clients of a replicated store, with support for consistency levels, causal contexts and siblings.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
@@ -210,3 +212,5 @@ public:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The combined options of all policies of a ring.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/engine/policies.hpp>
 
 namespace kvilt::cluster {
@@ -15,3 +17,5 @@ struct ClusterOptions {
 };
 
 } // namespace kvilt::cluster
+
+#include <kvilt/detail/core/restore_macros.def>

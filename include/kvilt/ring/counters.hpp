@@ -2,6 +2,8 @@
 // See docs/policies/conflict.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/client/crdt_client.hpp>
 
 #include <cstdint>
@@ -88,3 +90,5 @@ template <class S>
 explicit Counters(const S&, std::string = {}) -> Counters<detail::RingOf<S>>;
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

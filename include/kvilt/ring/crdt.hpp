@@ -3,7 +3,11 @@
 // See docs/policies/conflict.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/crdt.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/counters.hpp>
 #include <kvilt/ring/sets.hpp>
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The request load of a ring, by shard and by key.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 
 #include <cstdint>
@@ -40,3 +42,5 @@ struct RingLoad {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/replication.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/duration.hpp>
 
@@ -64,3 +66,5 @@ struct MaintainReport {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

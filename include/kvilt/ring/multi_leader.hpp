@@ -3,7 +3,11 @@
 // See docs/policies/replication.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/placement/site_placement.hpp>
 #include <kvilt/detail/ring/quorum/site_replica_set.hpp>
 #include <kvilt/replication/multi_leader.hpp>
 #include <kvilt/ring.hpp>
+
+#include <kvilt/detail/core/restore_macros.def>

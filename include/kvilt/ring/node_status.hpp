@@ -1,6 +1,8 @@
 // The status of one node of a ring.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/error.hpp>
 #include <kvilt/core/node_id.hpp>
@@ -54,3 +56,5 @@ struct NodeStatus {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

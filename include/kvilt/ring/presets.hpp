@@ -2,6 +2,8 @@
 // See docs/reference/presets.md. They map no files, so that a slow or failing disk affects only its own node.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/partition/redis_slots.hpp>
@@ -49,3 +51,5 @@ using RedisCluster = Store<memtable::Art<threads::Many>, log::Written, table::No
                            replication::LeaderFollower<2, Ack::async>, conflict::Overwrite>;
 
 } // namespace kvilt::presets
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The results of writes, health checks, repairs, rebuilds and membership changes on a ring.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/node_id.hpp>
 
 #include <cstddef>
@@ -94,3 +96,5 @@ struct MoveReport {
 using MoveProgress = std::function<void(const MoveReport&)>;
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Per-write options for replicated stores.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/consistency_level.hpp>
 
 #include <string>
@@ -73,3 +75,5 @@ template <class Conflict>
 using RingPutOptions = typename detail::RingPutOptionsOf<Conflict>::type;
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/reference/consistency.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/client/client_of.hpp>
 #include <kvilt/detail/ring/client/session_requests.hpp>
 #include <kvilt/ring.hpp>
@@ -44,3 +46,5 @@ template <class S>
 explicit Session(const S&, const SessionOptions& = {}) -> Session<detail::RingOf<S>>;
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/conflict.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/client/crdt_client.hpp>
 
 #include <algorithm>
@@ -137,3 +139,5 @@ template <class S>
 explicit Sets(const S&, std::string = {}) -> Sets<detail::RingOf<S>>;
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

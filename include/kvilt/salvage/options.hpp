@@ -1,6 +1,8 @@
 // The options of kvilt::salvage().
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/env/posix.hpp>
 
 #include <string>
@@ -24,3 +26,5 @@ struct SalvageOptions {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/guides/salvage.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/record.hpp>
 
@@ -147,3 +149,5 @@ inline std::string SalvageLoss::message() const {
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/table.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/table/concept.hpp>
 
 #include <algorithm>
@@ -197,3 +199,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/table/compaction.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Block compression for SSTables.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 
 #include <concepts>
@@ -76,3 +78,5 @@ struct None {
 };
 
 } // namespace kvilt::compression
+
+#include <kvilt/detail/core/restore_macros.def>

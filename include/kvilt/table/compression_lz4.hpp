@@ -1,6 +1,8 @@
 // LZ4 compression for SSTable blocks.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/table/compression.hpp>
 
 #include <lz4.h>
@@ -36,3 +38,5 @@ struct Lz4 {
 };
 
 } // namespace kvilt::compression
+
+#include <kvilt/detail/core/restore_macros.def>

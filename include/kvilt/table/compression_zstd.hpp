@@ -1,6 +1,8 @@
 // Zstandard compression for SSTable blocks.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/per_thread.hpp>
 #include <kvilt/table/compression.hpp>
@@ -62,3 +64,5 @@ private:
 };
 
 } // namespace kvilt::compression
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/table.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/storage/epoch.hpp>
@@ -208,3 +210,5 @@ concept TablePolicy = Policy<T> && T::slot == Slot::table && requires {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/formats/table.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 
 #include <concepts>
@@ -68,3 +70,5 @@ concept FilterPolicy = requires(typename F::Builder& builder, const typename F::
 };
 
 } // namespace kvilt::filter
+
+#include <kvilt/detail/core/restore_macros.def>

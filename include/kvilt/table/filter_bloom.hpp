@@ -1,6 +1,8 @@
 // A blocked Bloom filter for SSTables.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/table/filter.hpp>
@@ -146,3 +148,5 @@ struct Bloom {
 };
 
 } // namespace kvilt::filter
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The default SSTable filter: a hash table that maps key fingerprints to entry addresses.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/table/filter.hpp>
@@ -222,3 +224,5 @@ struct Locator {
 };
 
 } // namespace kvilt::filter
+
+#include <kvilt/detail/core/restore_macros.def>

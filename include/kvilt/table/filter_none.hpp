@@ -1,6 +1,8 @@
 // The filter policy for SSTables without a filter.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/table/filter.hpp>
 
 namespace kvilt::filter {
@@ -36,3 +38,5 @@ struct None {
 };
 
 } // namespace kvilt::filter
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/policies/table.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/table/tables.hpp>
 #include <kvilt/env/posix.hpp> // the default environment
@@ -136,3 +138,5 @@ KVILT_PRECOMPILED(kvilt::table_file::TableReader<kvilt::filter::Locator, kvilt::
                                                  kvilt::threads::One>);
 KVILT_PRECOMPILED(kvilt::table_file::TableReader<kvilt::filter::Locator, kvilt::compression::None, kvilt::reads::Mapped,
                                                  kvilt::threads::Many>);
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The table policy for stores without SSTables.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/table/concept.hpp>
 
 namespace kvilt::table {
@@ -29,3 +31,5 @@ struct None {
 };
 
 } // namespace kvilt::table
+
+#include <kvilt/detail/core/restore_macros.def>

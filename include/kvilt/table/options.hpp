@@ -1,6 +1,8 @@
 // Options for table::Lsm.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/result.hpp>
 
@@ -49,3 +51,5 @@ KVILT_DECL Result<void> check_options(const Options& options);
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/table/options.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The two ways to read SSTable blocks: from a memory mapping, or through a block cache.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/table/cache/block_cache.hpp>
 #include <kvilt/table/reads_cached.hpp>
@@ -65,3 +67,5 @@ concept ReadsPolicy = requires {
 };
 
 } // namespace kvilt::reads
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The block reader behind reads::Cached.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/table/cache/block_cache.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
 
@@ -126,3 +128,5 @@ private:
 
 } // namespace kvilt::table_file
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

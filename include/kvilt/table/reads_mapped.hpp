@@ -1,6 +1,8 @@
 // The block reader behind reads::Mapped.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
 #include <kvilt/detail/table/page_fetcher.hpp>
@@ -207,3 +209,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/table/reads_mapped.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // An in-memory environment for crash and fault injection tests.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/env/environment.hpp>
 #include <kvilt/env/manual_clock.hpp>
 #include <kvilt/env/manual_executor.hpp>
@@ -167,3 +169,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

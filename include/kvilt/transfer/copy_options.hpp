@@ -2,6 +2,8 @@
 // docs/guides/moving_data.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 
 #include <cstdint>
@@ -29,3 +31,5 @@ struct CopyOptions {
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // File checksums and key hashes, both based on an inlined copy of XXH3 from the xxHash library.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 
 #ifndef XXH_INLINE_ALL
@@ -27,3 +29,5 @@ constexpr std::uint64_t mix(std::uint64_t a, std::uint64_t b = 0) noexcept {
 }
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // TTL deadlines of records, and per-file summaries of them. See docs/formats/stamps.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
@@ -116,3 +118,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

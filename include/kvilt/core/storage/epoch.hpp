@@ -22,6 +22,8 @@
 //     first, so pins may end in any order and on any thread, as they do on fibers.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/platform.hpp>
@@ -391,3 +393,5 @@ KVILT_PRECOMPILED(Epochs<threads::Many>);
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -8,6 +8,8 @@
 // validation if it is left over in a recycled file or was copied from another file or offset.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
@@ -194,3 +196,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

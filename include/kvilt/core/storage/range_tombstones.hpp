@@ -2,6 +2,8 @@
 // docs/decisions/0034-a-range-is-erased-by-one-record.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/search.hpp>
@@ -105,3 +107,5 @@ KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements);
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/core/storage/range_tombstones.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Records, both as in-memory views and in the layout of the write-ahead log (WAL).
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 
@@ -190,3 +192,5 @@ static_assert(key_bytes_max + key_prefix_bytes_max < (std::size_t{1} << 17) &&
               stamp_bytes_max < (std::size_t{1} << 15));
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/guides/etcd_and_redis.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/env/clock.hpp>
@@ -52,3 +54,5 @@ struct Stats {
 };
 
 } // namespace kvilt::remote::etcd
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Options and statistics of the Redis client.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/remote/endpoint.hpp>
@@ -82,3 +84,5 @@ struct Stats {
 };
 
 } // namespace kvilt::remote::redis
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Atomic write batches for Redis.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/remote/redis/expiry.hpp>
 #include <kvilt/front/batch_writer.hpp>
@@ -80,3 +82,5 @@ private:
 };
 
 } // namespace kvilt::remote
+
+#include <kvilt/detail/core/restore_macros.def>

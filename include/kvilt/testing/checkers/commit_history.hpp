@@ -1,6 +1,8 @@
 // Records a store's commits in order, as the model that a recovered store is compared with. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/storage/range_tombstones.hpp>
@@ -112,3 +114,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/checkers/commit_history.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

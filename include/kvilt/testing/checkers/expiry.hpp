@@ -1,6 +1,8 @@
 // Adapts histories with TTLs to the other checkers. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/operations.hpp>
 #include <kvilt/testing/checkers/sibling_operations.hpp>
 
@@ -64,3 +66,5 @@ inline SiblingOperations with_expiries(const SiblingOperations& operations) {
 }
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

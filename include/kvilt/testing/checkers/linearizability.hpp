@@ -1,6 +1,8 @@
 // A linearizability checker for the history of one key. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/linearization_search.hpp>
 
 #include <algorithm>
@@ -118,3 +120,5 @@ private:
 };
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -3,6 +3,8 @@
 // linearizability" (2017). See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/testing/checkers/register_model.hpp>
 #include <kvilt/testing/checkers/required_states.hpp>
@@ -214,3 +216,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

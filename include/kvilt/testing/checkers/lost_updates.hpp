@@ -1,6 +1,8 @@
 // Checks for lost updates, which dotted version vectors are meant to prevent. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/sibling_operations.hpp>
 
 #include <algorithm>
@@ -50,3 +52,5 @@ inline std::string check_lost_updates(const SiblingOperations& operations, const
 }
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

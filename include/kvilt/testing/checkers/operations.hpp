@@ -1,6 +1,8 @@
 // Histories of client operations, which are the input of the consistency checkers. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/platform.hpp>
 
 #include <algorithm>
@@ -129,3 +131,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/checkers/operations.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

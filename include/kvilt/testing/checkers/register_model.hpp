@@ -1,6 +1,8 @@
 // Sequential specifications for the linearizability checker. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/operations.hpp>
 
 #include <concepts>
@@ -94,3 +96,5 @@ struct RegisterModel {
 static_assert(SequentialModel<RegisterModel>);
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

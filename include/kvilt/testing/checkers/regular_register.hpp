@@ -2,6 +2,8 @@
 // docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/write_history.hpp>
 
 #include <algorithm>
@@ -47,3 +49,5 @@ KVILT_DECL std::string check_versions(const Operations& operations);
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/checkers/regular_register.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // can produce it. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/register_model.hpp>
 
 #include <algorithm>
@@ -104,3 +106,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

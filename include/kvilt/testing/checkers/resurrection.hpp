@@ -1,6 +1,8 @@
 // Checks that deleted values do not come back. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/sibling_operations.hpp>
 #include <kvilt/testing/checkers/write_history.hpp>
 
@@ -33,3 +35,5 @@ KVILT_DECL std::string check_resurrection(const Operations& operations);
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/checkers/resurrection.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

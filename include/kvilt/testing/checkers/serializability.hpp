@@ -1,6 +1,8 @@
 // A serializability checker for transaction histories. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/platform.hpp>
 
 #include <cstddef>
@@ -88,3 +90,5 @@ KVILT_DECL std::string check_serializability(const std::vector<CommittedTransact
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/checkers/serializability.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

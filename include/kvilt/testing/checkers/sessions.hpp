@@ -2,6 +2,8 @@
 // See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/write_history.hpp>
 
 #include <map>
@@ -48,3 +50,5 @@ inline std::string check_sessions(const Operations& operations, const SessionGua
 }
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/operations.hpp>
 
 #include <map>
@@ -55,3 +57,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/checkers/sibling_operations.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // a total order of operations. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/operations.hpp>
 
 #include <algorithm>
@@ -93,3 +95,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/checkers/write_history.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

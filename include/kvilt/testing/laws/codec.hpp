@@ -1,6 +1,8 @@
 // Conformance tests for key and value codecs.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/storage/checksum.hpp>
 
@@ -112,3 +114,5 @@ std::string check_value_codec(const std::vector<T>& samples, std::uint64_t seed 
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

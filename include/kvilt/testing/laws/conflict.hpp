@@ -1,6 +1,8 @@
 // Conformance tests for conflict policies.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/testing/laws/conflict_harness.hpp>
 
@@ -159,3 +161,5 @@ std::string check_conflict(std::uint64_t seed = 1) {
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // network drops, duplicates and reorders messages, and nodes lose unsynced writes.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/core/hybrid_clock.hpp>
 #include <kvilt/testing/laws/test_data.hpp>
@@ -313,3 +315,5 @@ private:
 /// @endcond
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // with a std::map.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/testing/laws/test_data.hpp>
 
@@ -252,3 +254,5 @@ std::string check_scans(Store& store, const CursorTest& test = {}) {
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

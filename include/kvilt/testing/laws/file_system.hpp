@@ -1,6 +1,8 @@
 // Conformance tests for FileSystem implementations.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/env/file_system.hpp>
 
@@ -321,3 +323,5 @@ inline std::string check_file_system(FileSystem& files, const std::string& direc
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

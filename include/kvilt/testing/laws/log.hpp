@@ -1,6 +1,8 @@
 // Conformance tests for log policies. The tests for power loss are in testing/laws/log_crash.hpp.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/laws/log_harness.hpp>
 
 namespace kvilt::laws {
@@ -91,3 +93,5 @@ std::string check_log(const Environment& environment, const std::string& directo
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

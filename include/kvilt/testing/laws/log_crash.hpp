@@ -1,6 +1,8 @@
 // Crash recovery tests for log policies.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/laws/log.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
@@ -131,3 +133,5 @@ std::string check_log_crashes(std::uint64_t seed, std::uint64_t steps = 60) {
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

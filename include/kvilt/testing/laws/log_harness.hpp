@@ -1,6 +1,8 @@
 // Drives a log alongside a model of its expected contents. The contents of frame n depend only on the seed and n.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/log/concept.hpp>
 
 #include <deque>
@@ -248,3 +250,5 @@ private:
 
 } // namespace kvilt::laws
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Conformance tests for memtable policies. The tests for concurrent readers are in testing/laws/memtable_threads.hpp.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/interleave.hpp>
 #include <kvilt/memtable/concept.hpp>
 #include <kvilt/testing/laws/test_data.hpp>
@@ -276,3 +278,5 @@ std::string check_memtable_memory(std::size_t bytes_max, std::uint64_t seed = 1,
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

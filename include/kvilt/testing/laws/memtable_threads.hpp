@@ -1,6 +1,8 @@
 // Tests memtable policies with concurrent readers and one writer.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/laws/memtable.hpp>
 
 #include <atomic>
@@ -171,3 +173,5 @@ std::string check_memtable_readers(std::uint64_t seed = 1, std::size_t key_count
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Conformance tests for the merge functions of conflict::VectorClock<Merge>.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/conflict/vector_clock.hpp>
 
 #include <initializer_list>
@@ -47,3 +49,5 @@ std::string check_merge(const std::vector<std::string>& samples) {
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Conformance tests for partition policies. See docs/reference/composition.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/partition/concept.hpp>
 
@@ -154,3 +156,5 @@ std::string check_partition(const typename P::Options& options = {}, std::uint64
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

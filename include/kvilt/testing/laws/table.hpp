@@ -1,6 +1,8 @@
 // Conformance tests for table (SSTable) policies.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/laws/table_harness.hpp>
 
 namespace kvilt::laws {
@@ -84,3 +86,5 @@ std::string check_table(const TableContext& context, const typename T::Options& 
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

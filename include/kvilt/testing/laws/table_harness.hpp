@@ -1,6 +1,8 @@
 // Drives a set of SSTables alongside a model of their contents, for testing/laws/table.hpp.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/table/concept.hpp>
 #include <kvilt/testing/laws/test_data.hpp>
@@ -310,3 +312,5 @@ private:
 } // namespace detail
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Test data for the laws: random numbers, records and edge-case keys.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
@@ -132,3 +134,5 @@ inline std::vector<std::string> edge_case_keys(TestRandom& random, std::size_t c
 }
 
 } // namespace kvilt::laws
+
+#include <kvilt/detail/core/restore_macros.def>

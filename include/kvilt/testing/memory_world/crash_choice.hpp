@@ -1,6 +1,8 @@
 // Decides which unsynced changes survive a power loss in the in-memory environment.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/storage/checksum.hpp>
 
 #include <functional>
@@ -64,3 +66,5 @@ private:
 };
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

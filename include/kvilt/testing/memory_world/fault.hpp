@@ -1,6 +1,8 @@
 // Describes the file system calls that a MemoryWorld receives, and the faults that can be injected into them.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 
 #include <cerrno>
@@ -93,3 +95,5 @@ private:
 /// @endcond
 
 } // namespace kvilt
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The current and the durable contents of one file in a MemoryWorld.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/memory_world/memory_image.hpp>
 
 #include <algorithm>
@@ -128,3 +130,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world/memory_content.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

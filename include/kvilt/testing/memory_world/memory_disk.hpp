@@ -1,6 +1,8 @@
 // The state that all files in a MemoryWorld share: the directory tree, disk space, locks, faults and call counters.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/env/os_error.hpp>
 #include <kvilt/testing/memory_world/fault.hpp>
 #include <kvilt/testing/memory_world/memory_tree.hpp>
@@ -82,3 +84,5 @@ struct Disk {
 
 } // namespace kvilt::memory
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

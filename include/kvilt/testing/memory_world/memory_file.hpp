@@ -1,6 +1,8 @@
 // The File and Mapping implementations of MemoryWorld.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/env/file_system.hpp>
 #include <kvilt/testing/memory_world/memory_disk.hpp>
 
@@ -92,3 +94,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world/memory_file.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

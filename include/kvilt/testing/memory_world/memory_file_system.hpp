@@ -1,6 +1,8 @@
 // The FileSystem implementation of MemoryWorld.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/memory_world/memory_file.hpp>
 
 /// @cond
@@ -79,3 +81,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world/memory_file_system.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

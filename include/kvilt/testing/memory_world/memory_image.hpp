@@ -1,6 +1,8 @@
 // Holds the current contents of a MemoryWorld file in a zero-filled region of address space that never moves or grows.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/testing/memory_world/memory_pages.hpp>
 
@@ -101,3 +103,5 @@ private:
 
 } // namespace kvilt::memory
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

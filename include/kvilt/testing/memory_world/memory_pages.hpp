@@ -1,6 +1,8 @@
 // The pages of MemoryWorld files. Pages are immutable, so a world and its crashed copies can share them.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/detail/core/platform.hpp>
 
@@ -66,3 +68,5 @@ inline bool device_equal(const char* left, const char* right, std::size_t count)
 
 } // namespace kvilt::memory
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

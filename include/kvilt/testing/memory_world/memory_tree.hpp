@@ -1,6 +1,8 @@
 // The directory tree of a MemoryWorld. Each directory has durable entries and an ordered list of unsynced changes.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/memory_world/crash_choice.hpp>
 #include <kvilt/testing/memory_world/memory_content.hpp>
 
@@ -125,3 +127,5 @@ private:
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world/memory_tree.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

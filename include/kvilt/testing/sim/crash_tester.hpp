@@ -1,6 +1,8 @@
 // Simulates power loss and process crashes before every file system call in a MemoryWorld. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/memory_world.hpp>
 
 #include <functional>
@@ -124,3 +126,5 @@ private:
 };
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The source of virtual time in a simulation. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <compare>
 #include <cstddef>
 #include <cstdint>
@@ -85,3 +87,5 @@ private:
 };
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The failure detector of a simulated node. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/protocol/failure_detector.hpp>
 #include <kvilt/testing/sim/network.hpp>
 #include <kvilt/testing/sim/random.hpp>
@@ -47,3 +49,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/testing/sim/network.hpp>
 
@@ -139,3 +141,5 @@ KVILT_DECL void apply(const FaultStep& step, Network& network);
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/sim/nemesis.ipp>
 #endif
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/design/testing.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/sim/event_queue.hpp>
 #include <kvilt/testing/sim/network_model.hpp>
 
@@ -86,3 +88,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/detail/core/assert.hpp>
@@ -155,3 +157,5 @@ private:
 /// @endcond
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

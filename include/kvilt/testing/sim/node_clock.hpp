@@ -1,6 +1,8 @@
 // The clock of a simulated node: virtual time plus the skew that the nemesis injects. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/env/clock.hpp>
 #include <kvilt/testing/sim/event_queue.hpp>
 
@@ -39,3 +41,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Minimizes a failing test case by delta debugging. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <algorithm>
 #include <cstddef>
 #include <utility>
@@ -58,3 +60,5 @@ Shrunk<T> shrink(std::vector<T> steps, StillFails&& still_fails, std::size_t tri
 }
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Tests the crash recovery guarantees of any persistent store. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/sim/crash_tester.hpp>
 #include <kvilt/testing/sim/store_harness.hpp>
 
@@ -129,3 +131,5 @@ private:
 };
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Tests how any persistent store handles I/O errors. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/sim/store_harness.hpp>
 
 #include <set>
@@ -245,3 +247,5 @@ private:
 };
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Drives a store alongside a model of its expected contents. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/engine/invariants.hpp>
 #include <kvilt/store.hpp>
@@ -360,3 +362,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

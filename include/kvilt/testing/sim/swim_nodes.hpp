@@ -2,6 +2,8 @@
 // docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/gossip/swim.hpp>
 #include <kvilt/testing/sim/network.hpp>
 
@@ -144,3 +146,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/commit_history.hpp>
 
 #include <functional>
@@ -153,3 +155,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Generates random membership changes for a ring's fault schedule. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
 
@@ -70,3 +72,5 @@ inline Faults churn(const ChurnOptions& options) {
 }
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // Applies membership changes to a simulated ring, concurrently with clients and faults. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/sim/ring/ring_operator.hpp>
 
 #include <algorithm>
@@ -256,3 +258,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

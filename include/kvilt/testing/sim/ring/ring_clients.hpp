@@ -1,6 +1,8 @@
 // The clients of a simulated ring, which record their operations and results. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/testing/checkers/sibling_operations.hpp>
 #include <kvilt/testing/sim/ring/ring_node.hpp>
@@ -267,3 +269,5 @@ private:
 /// @endcond
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // NetworkModel dictates. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/protocol/owned_message.hpp>
 #include <kvilt/env/network.hpp>
 #include <kvilt/testing/sim/event_hash.hpp>
@@ -116,3 +118,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

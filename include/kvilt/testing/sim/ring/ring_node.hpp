@@ -2,6 +2,8 @@
 // can be skewed. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/ring/member.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -286,3 +288,5 @@ private:
 /// @endcond
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

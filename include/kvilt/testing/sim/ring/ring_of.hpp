@@ -1,6 +1,8 @@
 // Maps a store type to the ring type that the simulator runs. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/ring.hpp>
 
 namespace kvilt::sim {
@@ -23,3 +25,5 @@ template <class S>
 using RingOf = typename detail::RingOf<S>::type;
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/design/testing.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/repair/fence_operation.hpp>
 #include <kvilt/testing/sim/ring/ring_state.hpp>
 
@@ -227,3 +229,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The options and event counters of a simulated ring. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/ring/gossip/swim_options.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
@@ -91,3 +93,5 @@ struct RingCounts {
 };
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

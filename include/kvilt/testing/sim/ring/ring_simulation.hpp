@@ -2,6 +2,8 @@
 // docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/sim/nemesis.hpp>
 #include <kvilt/testing/sim/ring/ring_changes.hpp>
 #include <kvilt/testing/sim/swim_nodes.hpp>
@@ -357,3 +359,5 @@ private:
 };
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

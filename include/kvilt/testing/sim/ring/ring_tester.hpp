@@ -1,6 +1,8 @@
 // Runs one ring simulation per seed, counts guarantee violations and minimizes failures. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/sim/ring/ring_verdict.hpp>
 #include <kvilt/testing/sim/shrink.hpp>
 
@@ -184,3 +186,5 @@ private:
 };
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

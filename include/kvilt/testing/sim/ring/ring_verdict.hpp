@@ -1,6 +1,8 @@
 // Verifies a simulated ring after it has run and healed. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/expiry.hpp>
 #include <kvilt/testing/checkers/linearizability.hpp>
 #include <kvilt/testing/checkers/lost_updates.hpp>
@@ -183,3 +185,5 @@ private:
 };
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -2,6 +2,8 @@
 // docs/design/testing.md
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/protocol/operation.hpp>
 #include <kvilt/testing/sim/network.hpp>
 
@@ -104,3 +106,5 @@ private:
 
 } // namespace kvilt::sim
 /// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>

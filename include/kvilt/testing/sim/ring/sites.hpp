@@ -1,6 +1,8 @@
 // Adapts the histories of a multi-site ring to the single-key checkers. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/testing/checkers/operations.hpp>
 
 #include <cstdint>
@@ -25,3 +27,5 @@ inline Operations seen_from(std::uint32_t site, Operations operations) {
 }
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>

@@ -1,6 +1,8 @@
 // The timing of a simulated node's disk, and the queue of requests that wait for it. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/hide_macros.def>
+
 #include <kvilt/detail/ring/isolation/disk_health.hpp>
 #include <kvilt/detail/ring/isolation/node_queue.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -257,3 +259,5 @@ private:
 /// @endcond
 
 } // namespace kvilt::sim
+
+#include <kvilt/detail/core/restore_macros.def>
