@@ -105,8 +105,6 @@ public:
         BatchCopier copy;
         if (updates != nullptr)
             if (Status copied = updates->Iterate(&copy); !copied.ok()) return copied;
-        // LevelDB has no Sync(), so programs write an empty batch instead.
-        if (copy.batch.empty() && options.sync) return status_of(store_.sync());
         return status_of(store_.apply(copy.batch, {.sync = options.sync}));
     }
 

@@ -319,6 +319,9 @@ TEST_CASE("server errors map to the error codes of a local store") {
     remote::TaggedBatch batch("{ann}");
     batch.put(".cart", "1");
     CHECK(sessions.apply(batch).error() == Errc::invalid_argument);
+    remote::TaggedBatch with_sync("ann");
+    with_sync.put(".cart", "1", {.sync = true});
+    CHECK(sessions.apply(with_sync).error() == Errc::invalid_argument);
     servers.ask(0, "DEL p:list");
     const auto synced = sessions.put("a", "1", {.sync = true}); // Redis 7.0 cannot tell
     CHECK((synced || synced.error() == Errc::invalid_argument));

@@ -206,6 +206,8 @@ TEST_CASE("plain reads and scans return a counter as an integer and a set as a v
     CHECK(likes.get("tea").value() == 0);
     CHECK(carts.get("ann").value().empty());
     CHECK_FALSE(carts.remove("ann", "milk").value());
+    CHECK(carts.remove("ann", "milk", {.context = "any"}).error() == Errc::invalid_argument);
+    CHECK(likes.add("tea", 1, {.context = "any"}).error() == Errc::invalid_argument);
     likes.add("tea", -7).value();
     likes.add("jam", 3).value();
     carts.insert("ann", "milk").value();
