@@ -116,7 +116,7 @@ public:
         KVILT_TRY_ASSIGN(existed, files_.exists(directory_));
         if (existed) KVILT_TRY(check_empty());
         KVILT_TRY(read_header());
-        KVILT_TRY(kvilt::engine::prepare_checkpoint(environment_, directory_));
+        KVILT_TRY(kvilt::engine::prepare_checkpoint(environment_, directory_, {}));
         kvilt::Result<bool> more = true;
         for (; more && *more; progress(entries_)) more = take_line();
         const kvilt::Result<void> done = more ? finish() : std::unexpected(more.error());
@@ -200,7 +200,7 @@ private:
         if (number_in(json.items[0]) != shards_ || (shards_ != 0 && !sharded_)) return damaged("unexpected shard");
         if (later_shard_) KVILT_TRY(later_shard_->finish(formats_, 0, true));
         const std::string directory = sharded_ ? kvilt::cluster::shard_directory(directory_, shards_) : directory_;
-        if (sharded_) KVILT_TRY(kvilt::engine::prepare_checkpoint(environment_, directory));
+        if (sharded_) KVILT_TRY(kvilt::engine::prepare_checkpoint(environment_, directory, {files_, directory_}));
         const bool tables = kvilt::salvaging::format_of(formats_, "table") != "none";
         (shards_++ == 0 ? first_shard_ : later_shard_).emplace(environment_, directory, tables);
         sequence_ = 0;
@@ -243,13 +243,7 @@ private:
     kvilt::Result<void> remove_files(bool keeps_directory) {
         first_shard_.reset();
         later_shard_.reset();
-        const std::string mark = kvilt::engine::Manifest::current_path(directory_);
-        KVILT_TRY_ASSIGN(names, files_.list(directory_));
-        for (const std::string& name : names)
-            if (const std::string path = directory_ + "/" + name; path != mark)
-                KVILT_TRY(kvilt::remove_tree(files_, path));
-        KVILT_TRY(files_.sync_directory(directory_));
-        KVILT_TRY(files_.remove(mark));
+        KVILT_TRY(kvilt::engine::remove_copy(files_, directory_));
         return keeps_directory ? kvilt::Result<void>() : files_.remove(directory_);
     }
 

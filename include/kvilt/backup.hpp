@@ -49,6 +49,9 @@ struct Backup {
 /// Backups share unchanged files, but each one is complete on its own and can be restored or removed independently of
 /// the others. An interrupted backup is ignored, and the next add() deletes its partial files.
 ///
+/// Backups get the owner and mode of the store, and a restored store gets those of its backup. Files that kvilt did not
+/// write are never deleted.
+///
 /// Several objects and processes can use the same directory. Operations that modify it take an exclusive lock, and fail
 /// with Errc::locked if another operation holds the lock.
 class Backups {
@@ -164,21 +167,13 @@ public:
         for (const engine::Engine<P>* const one : engines)
             if (is_within(directory_, one->disk().directory))
                 return failure(Errc::invalid_argument, "back up", directory_ + " is inside the store's own directory");
-        KVILT_TRY(find_incomplete()); // rejects an unrelated directory before anything is written to it
-        KVILT_TRY(files.create_directory(directory_));
-        KVILT_TRY_ASSIGN(lock, files.lock(directory_, LockMode::exclusive));
-        KVILT_TRY_ASSIGN(interrupted, find_incomplete());
-        for (const std::string& one : interrupted) KVILT_TRY(remove_tree(one));
+        KVILT_TRY_ASSIGN(lock, lock_for_adding(disk.permissions()));
         KVILT_TRY_ASSIGN(places, find());
+        KVILT_TRY_ASSIGN(next, begin_backup(places.empty() ? 1 : places.back().number + 1, disk.permissions()));
         std::erase_if(places, [](const Place& one) { return one.list.files.empty(); });
-        KVILT_TRY_ASSIGN(numbers, find_numbers());
-        Place next{.number = numbers.empty() ? 1 : numbers.back() + 1};
-        next.directory = path_of(next.number) + incomplete;
-        next.list.made_s = to_us(environment_.clock->wall_time()) / 1'000'000;
-        KVILT_TRY(files.create_directory(next.directory));
         engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
         if (auto written = write_all(writer, engines, root, hold, nodes, source); !written) {
-            (void)remove_tree(next.directory); // the partial backup may have filled the disk
+            (void)remove_backup(next.directory, writer.list()); // the partial backup may have filled the disk
             return std::unexpected(std::move(written).error());
         }
         KVILT_TRY(files.rename(next.directory, path_of(next.number)));
@@ -246,7 +241,7 @@ private:
         for (const auto& image : images) progress_.all += image->bytes();
         for (std::size_t shard = 0; shard < images.size(); ++shard) {
             const std::string place = root == nullptr ? "" : nodes.place_of(shard);
-            KVILT_TRY(files.create_directory(writer.directory() + "/" + place));
+            if (!place.empty()) KVILT_TRY(create_marked(writer.directory() + "/" + place, {files, writer.directory()}));
             KVILT_TRY(images[shard]->write(writer, place));
             images[shard].reset(); // unpins the shard's files
         }
@@ -312,7 +307,24 @@ private:
     // Returns the directories of interrupted backups, or Errc::exists if this is not a backup directory.
     KVILT_DECL Result<std::vector<std::string>> find_incomplete() const;
 
-    Result<void> remove_tree(const std::string& path) const { return kvilt::remove_tree(*environment_.files, path); }
+    // Returns false for an entry that is merely named like a backup, such as the user's directory "20261228".
+    KVILT_DECL bool is_backup(const std::string& path) const;
+
+    // Returns the operating system's error if that, and not damage, is why the backup's file list is empty.
+    KVILT_DECL Result<void> check_accessible(const Place& one) const;
+
+    // Creates and locks the backup directory, and removes interrupted backups.
+    KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_for_adding(engine::StorePermissions permissions) const;
+
+    // Creates an incomplete backup with the first available number from `number` on.
+    KVILT_DECL Result<Place> begin_backup(std::uint64_t number, const engine::StorePermissions& permissions) const;
+
+    KVILT_DECL Result<void> create_marked(const std::string& directory, engine::StorePermissions permissions) const;
+
+    // Removes the files of a backup, and then its directory unless the user has put other files there.
+    KVILT_DECL Result<void> remove_backup(const std::string& directory, const BackupList& list) const;
+
+    KVILT_DECL static std::vector<std::string> paths_in(const std::string& directory, const BackupList& list);
 
     Environment environment_;
     std::string directory_;

@@ -25,15 +25,18 @@ KVILT_DECL Result<Backup> Backups::restore(const std::string& to, std::uint64_t 
     if (found == places.end())
         return failure(Errc::not_found, "restore",
                        directory_ + " has no backup" + (number == 0 ? "" : " " + std::to_string(number)));
+    KVILT_TRY(check_accessible(*found));
     if (found->list.files.empty()) return damaged(found->directory, BackupList::name, {found->number});
     const std::string target = files.absolute(to);
-    KVILT_TRY(files.create_directory(target));
-    KVILT_TRY_ASSIGN(names, files.list(target));
-    if (!names.empty()) return failure(Errc::exists, "restore", target + " is not empty: choose a new directory");
+    if (const auto names = files.list(target); names && !names->empty())
+        return failure(Errc::exists, "restore", target + " is not empty: choose a new directory");
+    else if (!names && names.error() != Errc::not_found)
+        return std::unexpected(names.error());
     progress_.begin(describe(*found).bytes);
     Backup restored = describe(*found);
     if (auto copied = copy_all(places, *found, target, restored.lost_nodes); !copied) {
-        for (const std::string& name : files.list(target).value_or(names)) (void)remove_tree(target + "/" + name);
+        if (copied.error() != Errc::exists) // otherwise, someone else has started to use the directory
+            (void)engine::remove_copy(files, target, paths_in(target, found->list));
         return std::unexpected(std::move(copied).error());
     }
     return restored;
@@ -52,6 +55,7 @@ KVILT_DECL Result<std::uint64_t> Backups::verify() {
         damage += (damage.empty() ? "" : "; ") + damaged(directory, path, concerned).error().subject;
     };
     for (const Place& one : places) {
+        KVILT_TRY(check_accessible(one));
         if (one.list.files.empty()) report(one.directory, BackupList::name, {one.number});
         for (const engine::BackupFile& file : one.list.files) {
             const std::vector<std::uint64_t> all = sharing(places, file);
@@ -71,6 +75,7 @@ KVILT_DECL Result<void> Backups::keep_last(std::size_t count) {
                        "keep_last(0) would leave no backup: keep at least one, or delete " + directory_);
     KVILT_TRY_ASSIGN(lock, environment_.files->lock(directory_, LockMode::exclusive));
     KVILT_TRY_ASSIGN(places, find());
+    for (const Place& one : places) KVILT_TRY(check_accessible(one));
     KVILT_TRY_ASSIGN(all_series, split_by_source(places));
     std::vector<const Place*> old;
     for (const auto& [source, backups] : all_series) {
@@ -82,7 +87,7 @@ KVILT_DECL Result<void> Backups::keep_last(std::size_t count) {
         const std::string& path = one->directory;
         KVILT_TRY(environment_.files->rename(path, path + incomplete)); // atomically retires the backup
         KVILT_TRY(environment_.files->sync_directory(directory_));
-        KVILT_TRY(remove_tree(path + incomplete));
+        KVILT_TRY(remove_backup(path + incomplete, one->list));
     }
     return {};
 }
@@ -118,7 +123,8 @@ KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_numbers() const {
     if (!names) return std::unexpected(names.error());
     std::vector<std::uint64_t> numbers;
     for (const std::string& name : *names)
-        if (const std::uint64_t number = number_of(name); number != 0) numbers.push_back(number);
+        if (const std::uint64_t number = number_of(name); number != 0 && is_backup(path_of(number)))
+            numbers.push_back(number);
     std::sort(numbers.begin(), numbers.end());
     return numbers;
 }
@@ -166,7 +172,8 @@ KVILT_DECL std::unexpected<Error> Backups::damaged(const std::string& directory,
 
 KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, const Place& one, const std::string& target,
                                           std::vector<NodeId>& lost) {
-    KVILT_TRY(engine::Manifest::mark_unfinished(environment_, target));
+    KVILT_TRY(engine::prepare_checkpoint(environment_, target, {*environment_.files, one.directory}));
+    const engine::StorePermissions permissions(*environment_.files, target);
     std::vector<std::string> directories{target};
     for (const engine::BackupFile& file : one.list.files) {
         const std::size_t slash = file.path.find('/');
@@ -174,7 +181,7 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
         const NodeId node = cluster::node_of(file.path);
         if (node != no_node && std::find(lost.begin(), lost.end(), node) != lost.end()) continue;
         if (std::find(directories.begin(), directories.end(), directory) == directories.end()) {
-            KVILT_TRY(environment_.files->create_directory(directory));
+            KVILT_TRY(create_marked(directory, permissions));
             directories.push_back(directory);
         }
         const std::vector<std::uint64_t> all = sharing(places, file);
@@ -184,7 +191,8 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
         if (good) continue;
         if (node == no_node) return damaged(one.directory, "/" + file.path, all);
         lost.push_back(node);
-        KVILT_TRY(remove_tree(directory));
+        KVILT_TRY(engine::remove_copy(*environment_.files, directory, paths_in(target, one.list)));
+        KVILT_TRY(environment_.files->remove(directory));
         std::erase(directories, directory);
     }
     if (!lost.empty() && directories.size() == 1)
@@ -278,6 +286,79 @@ KVILT_DECL Result<void> Backups::write_text(const std::string& path, const std::
     return file->close();
 }
 
+KVILT_DECL bool Backups::is_backup(const std::string& path) const {
+    const auto may_start_with = [&](const std::string& file, Bytes text) {
+        const auto head = detail::read_head(*environment_.files, file, text.size());
+        if (head) return *head == text;
+        return head.error() != Errc::not_found && head.error().os_code != ENOTDIR && head.error().os_code != EISDIR;
+    };
+    return may_start_with(path + BackupList::name, "kvilt backup ") ||
+           may_start_with(engine::Manifest::current_path(path), detail::backup_mark);
+}
+
+KVILT_DECL Result<void> Backups::check_accessible(const Place& one) const {
+    if (!one.list.files.empty()) return {};
+    auto text = engine::read_text(*environment_.files, one.directory + BackupList::name);
+    if (text || text.error().os_code == EIO) return {}; // a bad sector is damage
+    return std::unexpected(std::move(text).error());
+}
+
+KVILT_DECL Result<std::unique_ptr<DirectoryLock>> Backups::lock_for_adding(engine::StorePermissions permissions) const {
+    FileSystem& files = *environment_.files;
+    KVILT_TRY(find_incomplete()); // rejects an unrelated directory before anything is written to it
+    KVILT_TRY_ASSIGN(there, files.exists(directory_));
+    KVILT_TRY(there ? files.create_directory(directory_) : permissions.create_directory(files, directory_));
+    const bool had_lock = files.status(directory_ + "/LOCK").has_value();
+    KVILT_TRY_ASSIGN(lock, files.lock(directory_, LockMode::exclusive));
+    // In a directory that another user has prepared, the lock file must stay that user's.
+    if (!had_lock && (!there || files.status(directory_ + "/.").value_or(FileStatus()).user == 0))
+        permissions.apply_to_file(files, directory_ + "/LOCK");
+    KVILT_TRY_ASSIGN(interrupted, find_incomplete());
+    for (const std::string& one : interrupted) KVILT_TRY(remove_backup(one, BackupList::read(environment_, one)));
+    return lock;
+}
+
+KVILT_DECL Result<Backups::Place> Backups::begin_backup(std::uint64_t number,
+                                                        const engine::StorePermissions& permissions) const {
+    KVILT_TRY_ASSIGN(names, environment_.files->list(directory_));
+    const auto is_taken = [&](const std::string& name) {
+        return number_of(name.substr(0, name.find(incomplete))) == number;
+    };
+    while (std::any_of(names.begin(), names.end(), is_taken)) ++number;
+    Place next{.number = number, .directory = path_of(number) + incomplete};
+    next.list.made_s = to_us(environment_.clock->wall_time()) / 1'000'000;
+    auto created = create_marked(next.directory, permissions);
+    if (created) return next;
+    (void)remove_backup(next.directory, {});
+    return std::unexpected(std::move(created).error());
+}
+
+KVILT_DECL Result<void> Backups::create_marked(const std::string& directory,
+                                               engine::StorePermissions permissions) const {
+    KVILT_TRY(permissions.create_directory(*environment_.files, directory));
+    // No sync is needed, because CURRENT is replaced before the directory counts as complete.
+    const std::string current = engine::Manifest::current_path(directory);
+    KVILT_TRY_ASSIGN(file, environment_.files->open(current, OpenMode::create));
+    permissions.apply_to_file(*environment_.files, current);
+    return file->write_at(0, detail::unfinished_mark);
+}
+
+KVILT_DECL Result<void> Backups::remove_backup(const std::string& directory, const BackupList& list) const {
+    FileSystem& files = *environment_.files;
+    if (files.status(directory).value_or(FileStatus()).is_special) return {};
+    const auto emptied = engine::remove_copy(files, directory, paths_in(directory, list));
+    if (!emptied) return emptied.error().os_code == ENOTDIR ? Result<void>() : emptied;
+    remove_if_possible(files, directory);
+    return {};
+}
+
+KVILT_DECL std::vector<std::string> Backups::paths_in(const std::string& directory, const BackupList& list) {
+    std::vector<std::string> paths;
+    for (const engine::BackupFile& file : list.files)
+        engine::take_offset(paths.emplace_back(directory + "/" + file.path));
+    return paths;
+}
+
 KVILT_DECL Result<std::vector<std::string>> Backups::find_incomplete() const {
     const auto names = environment_.files->list(directory_);
     if (!names && names.error() == Errc::not_found) return std::vector<std::string>();
@@ -288,7 +369,7 @@ KVILT_DECL Result<std::vector<std::string>> Backups::find_incomplete() const {
     for (const std::string& name : *names) {
         if (name.ends_with(incomplete) && number_of(name.substr(0, name.size() - Bytes(incomplete).size())) != 0)
             found.push_back(directory_ + "/" + name);
-        else if (number_of(name) != 0)
+        else if (number_of(name) != 0 && is_backup(directory_ + "/" + name))
             has_backups = true;
         else
             has_others |= name != "LOCK";

@@ -46,6 +46,14 @@ struct CanSubscribe {
     using Feed = ChangeFeed<collections::BackendOf<S>>;
 };
 
+// Must precede a new subscription: see HistoryFiles::claim().
+template <class Backend>
+Result<void> claim_history(Backend& backend) {
+    for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
+        KVILT_TRY(engine::claim_history(backend.engine_at(shard)));
+    return {};
+}
+
 // A snapshot of the current state, together with the log position in each shard that corresponds to it.
 template <class Backend>
 class SubscriptionPoint {
@@ -102,6 +110,7 @@ template <class S>
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store);
     auto& backend = *ref;
+    KVILT_TRY(detail::claim_history(backend));
     if (!position.empty()) {
         KVILT_TRY_ASSIGN(positions, cluster::decode_positions(position, backend.engine_count()));
         return Feed::open(ref, positions);
@@ -135,6 +144,7 @@ template <class S, class Use>
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store);
     auto& backend = *ref;
+    KVILT_TRY(detail::claim_history(backend));
     const detail::RunningCallback running(&backend);
     const detail::SubscriptionPoint moment(backend);
     KVILT_TRY(backend.sync());

@@ -33,9 +33,10 @@ struct DestroyOptions {
 
 /// Deletes the closed store in `directory`, whatever its policies, including its shards or nodes.
 ///
-/// Only files with the names that kvilt uses are deleted, and only from a directory that is recognizably a store, which
-/// may be damaged. Other files stay, and so do checkpoints and backups. The directory itself is removed if it ends up
-/// empty. The call succeeds if there is no store. On success, the deletion is durable.
+/// Only files that the manifest lists or whose contents show them to be the store's are deleted, and only from a
+/// directory that is recognizably a store, which may be damaged. Other files stay whatever their names, and so do
+/// checkpoints and backups. The directory itself is removed if it ends up empty. The call succeeds if there is no
+/// store. On success, the deletion is durable.
 ///
 /// If the call is interrupted by a crash or an I/O error, the store is either intact, gone, or refuses to open with
 /// Errc::incompatible. It never opens with part of its data. Call destroy() again to finish. Of the errors below, only
@@ -43,7 +44,7 @@ struct DestroyOptions {
 ///
 /// @retval Errc::locked The store, or one of its shards or nodes, is open in this process or another, or its directory
 ///     was replaced while the call waited for the lock.
-/// @retval Errc::incompatible `directory` holds a backup, a LevelDB or RocksDB database, or a store of a newer version
+/// @retval Errc::incompatible `directory` holds backups, a LevelDB or RocksDB database, or a store of a newer version
 ///     of kvilt; or a node directory belongs to another store.
 /// @retval Errc::corruption The directory has files or subdirectories that are named like a store's, but nothing
 ///     confirms that they are. Delete them by hand.

@@ -5,24 +5,10 @@
 
 namespace kvilt::destroying {
 
-// Whether `name` is `prefix` followed by at least `digits` digits.
-inline bool is_numbered(Bytes name, Bytes prefix, std::size_t digits) noexcept {
-    return name.starts_with(prefix) && name.size() >= prefix.size() + digits &&
-           name.find_first_not_of("0123456789", prefix.size()) == name.npos;
-}
+using detail::is_numbered;
+
 inline bool is_node(Bytes name) noexcept { return is_numbered(name, "shard-", 1) || is_numbered(name, "node-", 1); }
 inline bool has_records(Bytes name) noexcept { return is_numbered(name, "log-", 6) || is_numbered(name, "table-", 6); }
-
-// Matches every file that kvilt creates, except for CURRENT, OWNER, LOCK and the markers.
-inline bool is_data(Bytes name) noexcept {
-    if (name == "CURRENT.new" || name == "OWNER.new") return true;
-    if (name.ends_with(".new")) name.remove_suffix(4);
-    for (const Bytes fixed : {"HISTORY", "CLOCK", "LINEAGE", "KVILT-CATALOGUE", "ballast", "latency-probe"})
-        if (name == fixed) return true;
-    const std::size_t dash = name.rfind('-');
-    return has_records(name) || is_numbered(name, "manifest-", 6) || is_numbered(name, "MEMBERS-", 1) ||
-           (is_numbered(name.substr(0, dash), "history-", 6) && is_numbered(name.substr(dash), "-", 1));
-}
 
 // Whether these are the formats of a store with shards or nodes, or of one of those shards or nodes.
 inline bool is_distributed(const engine::Formats& formats) noexcept {
@@ -53,13 +39,16 @@ public:
         KVILT_TRY(inspect());
         if (is_store_) {
             if (has_nodes_) KVILT_TRY(find_nodes());
+            KVILT_TRY_ASSIGN(own, engine::list_store_files(files_, directory_));
+            if (has_nodes_) std::erase_if(own, has_records);
             KVILT_TRY(mark());
-            for (const std::string& node : nodes_) KVILT_TRY(remove_node(node));
-            KVILT_TRY(remove_data(directory_, !has_nodes_));
-            KVILT_TRY(remove(directory_, {"OWNER", "CURRENT"}));
+            for (const Node& node : nodes_) KVILT_TRY(remove_node(node.path, node.files));
+            KVILT_TRY(remove_data(directory_, std::move(own)));
+            KVILT_TRY(detail::remove_own(files_, directory_ + "/OWNER"));
+            KVILT_TRY(remove(directory_, {"CURRENT"}));
             KVILT_TRY(remove(directory_, {Manifest::destroying_name + 1, Manifest::destroying_shards_name + 1}));
         }
-        KVILT_TRY(remove(directory_, {"LOCK"}));
+        KVILT_TRY(remove_own(directory_, "LOCK"));
         remove_if_empty(directory_);
         return {};
     }
@@ -67,9 +56,18 @@ public:
 private:
     using Manifest = engine::Manifest;
     using Names = std::vector<std::string>;
+    struct Node {
+        std::string path;
+        Names files;
+    };
 
     bool has(Bytes name) const { return std::find(names_.begin(), names_.end(), name) != names_.end(); }
     bool has(bool (*matches)(Bytes)) const { return std::any_of(names_.begin(), names_.end(), matches); }
+
+    bool has_own_records() const {
+        return std::any_of(names_.begin(), names_.end(),
+                           [&](const std::string& name) { return detail::may_hold_records(files_, directory_, name); });
+    }
 
     // A node's directory outlives its store if it is a mount point or a symbolic link, or holds the user's files.
     bool has_node_with_data() const {
@@ -78,17 +76,13 @@ private:
             const auto inner = files_.list(directory_ + "/" + name);
             if (!inner && inner.error() != Errc::not_found && inner.error().os_code != ENOTDIR) return true;
             for (const std::string& file : inner.value_or(Names()))
-                if (file == "CURRENT" || has_records(file)) return true;
+                if (file == "CURRENT" || detail::may_hold_records(files_, directory_ + "/" + name, file)) return true;
         }
         return false;
     }
 
     Result<std::string> head_of(const std::string& name) const {
-        KVILT_TRY_ASSIGN(file, files_.open(directory_ + "/" + name, OpenMode::read));
-        std::string head(FileHeader::bytes + 64, '\0');
-        KVILT_TRY_ASSIGN(count, file->read_at(0, head.data(), head.size()));
-        head.resize(count);
-        return head;
+        return detail::read_head(files_, directory_ + "/" + name, FileHeader::bytes + 64);
     }
 
     // Decides whether the directory holds a store, and whether that store has shards or nodes.
@@ -104,20 +98,23 @@ private:
         if (manifest) {
             identity_ = manifest->identity();
             is_store_ = true;
-            const bool is_one_node = !has(is_node) && (has(has_records) || has(engine::NodeOwner::file_name));
+            const bool is_one_node =
+                !has(is_node) &&
+                (has_own_records() || detail::origin_of(files_, directory_ + "/OWNER") == detail::Origin::store);
             has_nodes_ = is_distributed(manifest->state().formats) && !is_one_node;
             return {};
         }
         if (manifest.error() != Errc::corruption && manifest.error() != Errc::not_found)
             return std::unexpected(manifest.error());
-        has_nodes_ = !has(has_records);
+        has_nodes_ = !has_own_records();
         is_store_ = engine::parse_current(current) || Manifest::is_marked(current);
         for (const std::string& name : names_)
-            if (!is_store_ && is_numbered(name, "manifest-", 6)) {
+            if (!is_store_ && is_numbered(name, "manifest-", 6) &&
+                detail::origin_of(files_, directory_ + "/" + name) != detail::Origin::other) {
                 KVILT_TRY_ASSIGN(header, head_of(name));
                 is_store_ = FileHeader::read(header, "man").has_value();
             }
-        if (is_store_ || (!has("CURRENT") && !has(has_records) && !has_node_with_data())) return {};
+        if (is_store_ || (!has("CURRENT") && !has_own_records() && !has_node_with_data())) return {};
         return failure(Errc::corruption, "destroy store",
                        directory_ + " has no manifest, so its contents may not belong to a store: delete them by hand");
     }
@@ -168,10 +165,13 @@ private:
             return failure(Errc::incompatible, "destroy store",
                            node + " does not name " + directory_ + " as its owner: destroy() it separately");
         }
+        if (const auto manifest = Manifest::read(options_.environment, node))
+            if (!is_distributed(manifest->state().formats)) return {}; // a separate store that is named like a shard
         // An identity of 0 would skip some of the checks. If the real one is lost, 1 matches no other manifest.
         KVILT_TRY(engine::NodeOwner(files_, directory_, identity_ | 1, node).check());
         KVILT_TRY(lock(node));
-        nodes_.push_back(node);
+        KVILT_TRY_ASSIGN(own, engine::list_store_files(files_, node));
+        nodes_.push_back({node, std::move(own)});
         return {};
     }
 
@@ -182,12 +182,13 @@ private:
     }
 
     Result<void> mark() {
-        KVILT_TRY(remove(directory_, {"CURRENT.new"}));
         KVILT_TRY(
             create_empty(directory_ + (has_nodes_ ? Manifest::destroying_shards_name : Manifest::destroying_name)));
-        KVILT_TRY(create_empty(directory_ + "/CURRENT.new"));
+        std::string temporary = directory_ + "/CURRENT.new";
+        KVILT_TRY_ASSIGN(file, detail::create_temporary(files_, temporary));
+        KVILT_TRY(file->sync());
         KVILT_TRY(files_.sync_directory(directory_));
-        KVILT_TRY(files_.rename(directory_ + "/CURRENT.new", Manifest::current_path(directory_)));
+        KVILT_TRY(files_.rename(temporary, Manifest::current_path(directory_)));
         return files_.sync_directory(directory_);
     }
 
@@ -199,19 +200,24 @@ private:
         return files_.sync_directory(directory);
     }
 
-    Result<void> remove_data(const std::string& directory, bool is_engine) {
-        KVILT_TRY_ASSIGN(names, files_.list(directory));
-        std::erase_if(names,
-                      [&](const std::string& name) { return !is_data(name) || (!is_engine && has_records(name)); });
+    Result<void> remove_own(const std::string& directory, const char* name) {
+        KVILT_TRY(detail::remove_own(files_, directory + "/" + name));
+        return files_.sync_directory(directory);
+    }
+
+    Result<void> remove_data(const std::string& directory, Names names) {
+        std::erase_if(names, [](Bytes name) { return name == "CURRENT" || name == "OWNER" || name == "LOCK"; });
         return remove(directory, names);
     }
 
-    Result<void> remove_node(const std::string& node) {
+    Result<void> remove_node(const std::string& node, const Names& own) {
         KVILT_TRY_ASSIGN(there, files_.exists(node));
         if (!there) return {}; // listed twice
-        KVILT_TRY(remove_data(node, true));
-        KVILT_TRY(remove(node, {"CURRENT", "LOCK"}));
-        KVILT_TRY(remove(node, {"OWNER"}));
+        KVILT_TRY(remove_data(node, own));
+        // A damaged CURRENT is the node's only if there was a manifest for it to name.
+        if (std::any_of(own.begin(), own.end(), [](Bytes name) { return name.starts_with("manifest-"); }))
+            KVILT_TRY(remove(node, {"CURRENT"}));
+        for (const char* name : {"CURRENT", "LOCK", "OWNER"}) KVILT_TRY(remove_own(node, name));
         if (!is_within(node, directory_)) return {}; // the user has created that directory, or mounted a disk there
         remove_if_empty(node);
         return files_.sync_directory(directory_);
@@ -227,7 +233,7 @@ private:
     bool is_store_ = false;
     bool has_nodes_ = false;
     std::uint64_t identity_ = 0; // 0 unless the manifest is readable
-    Names nodes_{};
+    std::vector<Node> nodes_{};
     std::vector<FileId> locked_{};
     std::vector<std::unique_ptr<DirectoryLock>> locks_{};
 };

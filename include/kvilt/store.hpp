@@ -119,11 +119,13 @@ public:
     /// @param environment The file system, clock and executor to use. These must outlive the store.
     /// @retval Errc::not_found No store exists in `directory`, and `options.create` is false or `options.read_only` is
     ///     true.
-    /// @retval Errc::exists The store already exists, and `options.error_if_exists` is true.
+    /// @retval Errc::exists The store already exists, and `options.error_if_exists` is true; or another file has a name
+    ///     that the store needs.
     /// @retval Errc::locked Another store, in this process or another, still had the directory open after
     ///     `options.lock_timeout`.
     /// @retval Errc::incompatible The files were written with different policies or an unsupported format version,
-    ///     or by LevelDB or RocksDB, or a destroy() of the store was interrupted.
+    ///     or by LevelDB or RocksDB, or a destroy() of the store was interrupted. Also returned if `directory` holds
+    ///     backups, or if the store keeps history for a change feed and this type would write to it without doing so.
     /// @retval Errc::corruption The manifest, the WAL or an SSTable is damaged or missing. See salvage().
     /// @retval Errc::invalid_option An option is out of range.
     /// @retval Errc::full There is not enough disk space or memory.

@@ -215,7 +215,10 @@ void history(Input input) {
     input.edit(targets);
     MemoryWorld world(small_world);
     files.write_to(world);
-    Sharded store = open<Sharded>(world).value(); // damaged history never stops the store itself
+    auto opened = open<Sharded>(world);
+    // Damaged history stops the store only if HISTORY could be the user's file, which must not be replaced.
+    if (!intact && !opened && opened.error() == Errc::exists) return;
+    Sharded store = std::move(opened).value();
     auto feed = subscribe(store, position);
     std::size_t commits = 0;
     while (feed) {

@@ -132,7 +132,8 @@ public:
     /// @retval Errc::exists The store already exists, and `options.error_if_exists` is true.
     /// @retval Errc::locked Another store still had the directory open after `options.lock_timeout`.
     /// @retval Errc::incompatible The files were written with different policies or by a newer version of kvilt,
-    ///     LevelDB or RocksDB, or a destroy() of the store was interrupted.
+    ///     LevelDB or RocksDB, or a destroy() of the store was interrupted. Also returned if `directory` holds
+    ///     backups, or if the store keeps history for a change feed and this type would write to it without doing so.
     /// @retval Errc::invalid_option An option is out of range.
     /// @retval Errc::corruption A file is damaged or missing. See salvage().
     /// @retval Errc::full There is not enough disk space or memory.

@@ -11,6 +11,7 @@
 
 #include <cerrno>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -180,6 +181,14 @@ struct FileId {
     friend bool operator==(FileId, FileId) = default;
 };
 
+/// The owner, permissions and type of a directory entry; see FileSystem::status().
+struct FileStatus {
+    std::uint32_t user = 0;  ///< The owner's user ID.
+    std::uint32_t group = 0; ///< The group ID.
+    std::uint32_t mode = 0;  ///< The permission bits, as `chmod` takes them.
+    bool is_special = false; ///< True for anything but a regular file or a directory, such as a symbolic link.
+};
+
 /// Normalizes a path without accessing the file system.
 ///
 /// Removes empty and `.` components, and resolves `..` as if there were no symbolic links.
@@ -286,6 +295,14 @@ public:
     /// @retval Errc::not_found The path does not exist.
     /// @retval Errc::io The path could not be examined.
     KVILT_DECL virtual Result<FileId> identify(const std::string& path) const;
+    /// Describes the entry at `path`, without following a symbolic link in the last component.
+    ///
+    /// @return The status, or `std::nullopt` if the entry cannot be examined. The default, for file systems without
+    ///     owners and symbolic links, always returns `std::nullopt`.
+    virtual std::optional<FileStatus> status([[maybe_unused]] const std::string& path) const { return std::nullopt; }
+    /// Gives the file or directory at `path` the owner and mode in `wanted`, as far as this process may. Leaves a
+    /// symbolic link and its target unchanged. The default does nothing.
+    virtual void set_permissions([[maybe_unused]] const std::string& path, [[maybe_unused]] const FileStatus& wanted) {}
     /// Estimates the free space, in bytes, of the disk that holds `directory`. The default returns the largest value
     /// of the type, which means that the free space is unknown.
     ///

@@ -40,8 +40,9 @@ struct LogContext {
     bool read_only = false;     ///< If true, the log must not modify any file.
     /// An upper bound on the segment size in bytes, which applies in addition to the policy's own limit.
     std::size_t segment_bytes_cap = ~std::size_t{0};
-    /// Whether to preserve the history files of log::WithHistory. If false, they are deleted.
+    /// Whether the log maintains the history files of log::WithHistory.
     bool keeps_history = false;
+    bool is_new_store = false; ///< Whether the store is being created.
 };
 
 /// A log segment to which no more frames will be appended.

@@ -35,6 +35,10 @@ struct Options {
     /// store reserves for recovering from a full disk.
     std::size_t spare_bytes_max = 64_MiB;
 
+    /// If true, opening the store for writing deletes the history that log::WithHistory has kept, and its subscribers
+    /// get Errc::gap. Otherwise, such an open fails with Errc::incompatible.
+    bool discard_history = false;
+
     /// Checks the options. `policy` is a string literal that names the log policy in the error message.
     /// @retval Errc::invalid_option A segment size or `sync_interval` is out of range.
     Result<void> validate(const char* policy) const {

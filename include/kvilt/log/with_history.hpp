@@ -15,7 +15,7 @@
 
 namespace kvilt::log {
 
-/// The options of log::WithHistory: the fields of log::Options, plus a retention limit.
+/// The options of log::WithHistory: the sync and size fields of log::Options, plus a retention limit.
 struct HistoryOptions {
     Sync sync = Sync::never;                ///< When to sync the log to disk; see Options::sync.
     Duration sync_interval = 10ms;          ///< The maximum time between syncs; see Options::sync_interval.
@@ -114,6 +114,7 @@ public:
     // ---- Subscriber interface, callable from any thread
 
     const HistoryFiles<Threads>& history() const noexcept { return history_; }
+    Result<void> claim_history() { return history_.claim(); }
     std::uint64_t identity() const noexcept { return this->context().identity; }
 
     // A live or retained segment. Its bytes remain valid even if the segment is deleted while this object exists.
@@ -173,8 +174,9 @@ private:
 /// Adds a change feed (change data capture, CDC) to the log `L`. Use `<kvilt/changes.hpp>` to subscribe to it.
 ///
 /// Segments that the store no longer needs stay on disk as history, up to HistoryOptions::history_bytes_max. Retaining
-/// a segment costs one extra sync. The on-disk format is unchanged, so you can add or remove this wrapper when you
-/// reopen a store, but opening the store without it deletes the history.
+/// a segment costs one extra sync. The on-disk format is unchanged, so you can add this wrapper to an existing store.
+/// A store that was created with it, or has had a subscriber, refuses a writable open without it; see
+/// Options::discard_history.
 ///
 /// @tparam L A log that uses files: log::Mapped, log::Written or log::Buffered.
 template <LogPolicy L>

@@ -5,6 +5,8 @@
 #include <kvilt/detail/env/posix_file_system.ipp>
 #include <kvilt/detail/env/posix_lock.ipp>
 #include <kvilt/detail/env/posix_mapping.ipp>
+#include <kvilt/detail/env/posix_permissions.ipp>
+#include <kvilt/detail/env/store_files.ipp>
 #include <kvilt/env/file_system.ipp>
 #include <kvilt/env/manual_executor.ipp>
 #include <kvilt/env/thread_executor.ipp>

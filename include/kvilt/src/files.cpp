@@ -2,6 +2,7 @@
 #include <kvilt/detail/engine/manifest.ipp>
 #include <kvilt/detail/engine/manifest_state.ipp>
 #include <kvilt/detail/engine/node_owner.ipp>
+#include <kvilt/detail/engine/store_copies.ipp>
 #include <kvilt/detail/engine/store_directory.ipp>
 #include <kvilt/detail/log/recovery_analysis.ipp>
 #include <kvilt/detail/log/segment_file.ipp>

@@ -149,6 +149,7 @@ TEST_CASE_TEMPLATE("a backup is a consistent snapshot despite concurrent writes"
     int rounds = 0;
     world.on_call([&](const Call& call) {
         if (!call.done || !call.path.starts_with("backups/000002.incomplete/") || rounds == 5) return;
+        if (call.path.ends_with("/CURRENT")) return; // written before the snapshot is taken
         change(store, content, keys, 2 + rounds++); // with tables, this removes log segments,
         store.compact().value();                    // and this removes tables; without, it uses segments again
     });

@@ -192,7 +192,7 @@ TEST_CASE("a position from another store or from after a restored backup is a ga
     CHECK(subscribe(store, "nonsense").error() == Errc::invalid_argument);
 }
 
-TEST_CASE("opening a store without history discards its history") {
+TEST_CASE("a store without history discards the history only on request") {
     MemoryWorld world;
     std::string position;
     {
@@ -207,7 +207,9 @@ TEST_CASE("opening a store without history discards its history") {
         return false;
     };
     CHECK(has_history());
-    open<CleanedWithout>(world).put("a", "1").value();
+    CHECK(CleanedWithout::open("store", {}, world.environment()).error() == Errc::incompatible);
+    CHECK(has_history());
+    open<CleanedWithout>(world, {.log = {.discard_history = true}}).put("a", "1").value();
     CHECK(!has_history());
     auto store = open<Cleaned>(world);
     CHECK(subscribe(store, position).error() == Errc::gap);

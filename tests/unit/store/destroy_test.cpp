@@ -80,7 +80,7 @@ TEST_CASE("destroy keeps files that are not the store's") {
     files.create_directory("home").value();
     for (const char* name : {"home/HISTORY", "home/ballast"}) write_file(files, name);
     destroy_in(world, "home").value();
-    write_file(files, "home/log-20261227");
+    write_file(files, "home/log-20261227", "kviltlog");
     CHECK(error_of(destroy_in(world, "home")) == Errc::corruption);
     CHECK(files.list("home").value() == Names{"HISTORY", "ballast", "log-20261227"});
 }

@@ -441,7 +441,7 @@ TEST_CASE("files orphaned by a crash are deleted when allowed and their numbers 
     fixture.flush(0, 10);
     const auto files = fixture.tables->files(*fixture.tables->current());
     const auto touch = [&](const std::string& name) {
-        REQUIRE(fixture.world.replace("/live/" + name, "x").has_value());
+        REQUIRE(fixture.world.replace("/live/" + name, std::string(8, '\0')).has_value());
     };
     for (const char* name : {"table-000077", "table-77", "table-0000078", "table-000001.bak", "mine"}) touch(name);
     using Tables = table::Lsm<>::Tables<threads::One>;

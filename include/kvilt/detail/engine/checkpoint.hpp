@@ -4,26 +4,12 @@
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
 #include <kvilt/detail/engine/state.hpp>
+#include <kvilt/detail/engine/store_copies.hpp>
 
 #include <string>
 #include <vector>
 
 namespace kvilt::engine {
-
-// Creates `directory`, or checks that it is empty, and marks it as unfinished. It cannot be opened as a store until its
-// manifest, which is written last, is complete.
-inline Result<void> prepare_checkpoint(const Environment& environment, const std::string& directory) {
-    FileSystem& files = *environment.files;
-    KVILT_TRY_ASSIGN(there, files.exists(directory));
-    if (!there) {
-        KVILT_TRY(files.create_directory(directory));
-    } else {
-        KVILT_TRY_ASSIGN(names, files.list(directory));
-        if (!names.empty())
-            return failure(Errc::exists, "checkpoint", directory + " is not empty; choose a new directory");
-    }
-    return Manifest::mark_unfinished(environment, directory);
-}
 
 // Hard-links the SSTables and writes a new manifest. The caller has already flushed.
 template <class P>
@@ -35,7 +21,7 @@ Result<void> checkpoint_tables(State<P>& state, const std::string& directory) KV
             Errc::read_only, "checkpoint",
             "the log of " + state.disk.directory +
                 " contains records that a read-only store cannot flush to SSTables; open it without .read_only");
-    KVILT_TRY(prepare_checkpoint(state.disk.environment, directory));
+    KVILT_TRY(prepare_checkpoint(state.disk.environment, directory, state.disk.permissions()));
     KVILT_TRY(state.tables->link(*view.tables, directory));
     const ManifestState& own = state.manifest().state();
     auto made = Manifest::create(state.disk.environment, directory,
@@ -58,7 +44,7 @@ public:
         const Environment& environment = state_.disk.environment;
         // Verify before copying, because a corrupt record length would derail the copy.
         KVILT_TRY(verify_source());
-        KVILT_TRY(prepare_checkpoint(environment, directory_));
+        KVILT_TRY(prepare_checkpoint(environment, directory_, state_.disk.permissions()));
         ManifestState manifest = empty_copy();
         KVILT_TRY_ASSIGN(
             log, P::Log::open({.environment = environment, .directory = directory_, .identity = manifest.identity},

@@ -6,6 +6,7 @@
 #include <kvilt/core/storage/frame.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/engine/manifest_state.hpp>
+#include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <atomic>
@@ -52,8 +53,8 @@ public:
     // backup or a newer format version, and Errc::corruption if CURRENT or the manifest is damaged or has been lost.
     KVILT_DECL static Result<Manifest> read(const Environment& environment, const std::string& directory);
 
-    // Returns Errc::incompatible if the directory belongs to LevelDB or RocksDB. Changes nothing, and ignores I/O
-    // errors.
+    // Returns Errc::incompatible if the directory is a backup, holds backups, or belongs to LevelDB or RocksDB. Changes
+    // nothing, and ignores I/O errors.
     KVILT_DECL static Result<void> check_not_foreign(FileSystem& files, const std::string& directory);
 
     // Creates the first manifest in a directory that does not contain a store. A new identity is generated unless
@@ -113,8 +114,8 @@ public:
 private:
     static constexpr std::uint64_t spare_bytes = 8 << 10; // lets edits that free space succeed on a full device
     static constexpr std::uint32_t duplicate_frames = 1;  // a flag stored in the header's previous_end field
-    static constexpr std::string_view unfinished = "a checkpoint that is not finished\n"; // stored in CURRENT
-    static constexpr std::string_view backup = "a backup\n";
+    static constexpr std::string_view unfinished = detail::unfinished_mark; // stored in CURRENT
+    static constexpr std::string_view backup = detail::backup_mark;
 
     // Returns the oldest format version that supports the features in `formats`.
     KVILT_DECL static std::uint32_t version_of(const Formats& formats) noexcept;

@@ -18,18 +18,20 @@ KVILT_DECL Result<Manifest> Manifest::read(const Environment& environment, const
 }
 
 KVILT_DECL Result<void> Manifest::check_not_foreign(FileSystem& files, const std::string& directory) {
-    constexpr Bytes head = "MANIFEST-";
-    bool foreign = false;
-    if (const auto file = files.open(current_path(directory), OpenMode::read)) {
-        char text[head.size()];
-        foreign = Bytes(text, (*file)->read_at(0, text, sizeof text).value_or(0)) == head;
-        if (!foreign) return {};
-    } else if (file.error() != Errc::not_found) {
-        return {};
-    }
+    const auto current = detail::read_head(files, current_path(directory), 64);
+    if (current && *current == backup)
+        return failure(Errc::incompatible, "open store",
+                       directory + " is a backup: restore it to a new directory, and open that");
+    bool foreign = current && current->starts_with("MANIFEST-");
+    if (current ? !foreign : current.error() != Errc::not_found) return {};
     const char* owner = "LevelDB";
     if (const auto names = files.list(directory))
         for (const std::string& name : *names) {
+            if (detail::is_numbered(name, "", 6) &&
+                detail::read_head(files, current_path(directory + "/" + name), 64).value_or("") == backup)
+                return failure(Errc::incompatible, "open store",
+                               directory +
+                                   " holds backups, not a store: restore one to a new directory, and open that");
             foreign = foreign || name.starts_with("MANIFEST-0"); // its CURRENT may have been lost
             if (name == "IDENTITY" || name.starts_with("OPTIONS-")) owner = "RocksDB";
         }
@@ -121,7 +123,7 @@ KVILT_DECL bool Manifest::is_only_manifest() const {
     const auto names = files_->list(directory_);
     if (!names) return false;
     for (const std::string& name : *names)
-        if (name.starts_with("manifest-") && name != manifest_name(number_)) return false;
+        if (detail::is_numbered(name, "manifest-", 6) && name != manifest_name(number_)) return false;
     return true;
 }
 
@@ -152,7 +154,7 @@ KVILT_DECL void Manifest::remove_old_manifests() noexcept {
     KVILT_TRY_BLOCK {
         // A process that was killed during a rewrite may have left earlier manifests behind.
         while (oldest_ > 1 && files_->exists(path_of(oldest_ - 1)).value_or(false)) --oldest_;
-        for (; oldest_ < number_; ++oldest_) (void)files_->remove(path_of(oldest_));
+        for (; oldest_ < number_; ++oldest_) (void)detail::remove_own(*files_, path_of(oldest_), state_.identity);
     }
     KVILT_CATCH(const std::bad_alloc&) {}
 }
@@ -168,9 +170,6 @@ KVILT_DECL Result<std::uint32_t> Manifest::read_current() {
         return failure(Errc::corruption, "open store",
                        current + " marks an unfinished copy; remove " + directory_ +
                            " and repeat the checkpoint, restore or import");
-    if (Bytes(text, count) == backup)
-        return failure(Errc::incompatible, "open store",
-                       directory_ + " is a backup: restore it to a new directory, and open that");
     const auto number = parse_current({text, count});
     if (number) return *number;
     KVILT_TRY(check_not_foreign(*files_, directory_));
@@ -184,9 +183,11 @@ KVILT_DECL Result<std::uint32_t> Manifest::read_current() {
 KVILT_DECL Result<std::uint32_t> Manifest::missing_current() {
     auto names = files_->list(directory_);
     if (!names && names.error().code != Errc::not_found) return std::unexpected(names.error());
+    if (files_->status(current_path(directory_)).value_or(FileStatus()).is_special) // a dangling symbolic link
+        KVILT_TRY(detail::check_replaceable(*files_, current_path(directory_)));
     if (names)
         for (const std::string& name : *names)
-            if (name.starts_with("log-") || name.starts_with("table-"))
+            if (detail::may_hold_records(*files_, directory_, name))
                 return failure(Errc::corruption, "open store",
                                directory_ + "/CURRENT is missing, but " + name + " exists" + damage_cure);
     return failure(Errc::not_found, "open store",
@@ -195,6 +196,7 @@ KVILT_DECL Result<std::uint32_t> Manifest::missing_current() {
 
 KVILT_DECL Result<void> Manifest::read_frames() {
     auto file = files_->open(path(), OpenMode::read);
+    if (!file && file.error() != Errc::not_found) return std::unexpected(std::move(file).error());
     if (!file) return damaged(0, "CURRENT names this manifest, but it cannot be opened: " + file.error().message());
     KVILT_TRY_ASSIGN(size, (*file)->size());
     std::vector<std::uint64_t> words((static_cast<std::size_t>(size) + 7) / 8);
@@ -261,9 +263,10 @@ KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const Manifest
     broken_ = true; // stays set if anything below fails or throws
     number_ = number;
     reserved_ = 0;
-    (void)files_->remove(path()); // may be left over from a crash
-    KVILT_TRY_ASSIGN(file, files_->open(path(), OpenMode::create));
-    file_ = std::move(file);
+    auto file = detail::recreate(*files_, path());
+    for (; !file && file.error() == Errc::exists; file = detail::recreate(*files_, path())) ++number_;
+    if (!file) return std::unexpected(std::move(file).error());
+    file_ = std::move(*file);
     has_duplicate_frames_ = true;
     KVILT_TRY(file_->write_at(0, encode_header(state)));
     offset_ = FileHeader::bytes;
@@ -286,9 +289,8 @@ KVILT_DECL std::string Manifest::encode_header(const ManifestState& state) const
 }
 
 KVILT_DECL Result<void> Manifest::write_current(const std::string& text) {
-    const std::string temporary = directory_ + "/CURRENT.new";
-    (void)files_->remove(temporary);
-    KVILT_TRY_ASSIGN(file, files_->open(temporary, OpenMode::create));
+    std::string temporary = directory_ + "/CURRENT.new";
+    KVILT_TRY_ASSIGN(file, detail::create_temporary(*files_, temporary));
     KVILT_TRY(file->write_at(0, text));
     KVILT_TRY(file->sync());
     KVILT_TRY(file->close());

@@ -32,9 +32,9 @@ KVILT_DECL Result<void> NodeOwner::claim() const {
     const Ownership wanted{store.inode, node.inode, store_, node_};
     KVILT_TRY_ASSIGN(recorded, read());
     if (recorded == wanted) return {};
-    const std::string temporary = path() + ".new";
-    (void)files_.remove(temporary);
-    KVILT_TRY_ASSIGN(file, files_.open(temporary, OpenMode::create));
+    KVILT_TRY(detail::check_replaceable(files_, path()));
+    std::string temporary = path() + ".new";
+    KVILT_TRY_ASSIGN(file, detail::create_temporary(files_, temporary));
     KVILT_TRY(file->write_at(0, wanted.encode()));
     KVILT_TRY(file->sync());
     KVILT_TRY(files_.rename(temporary, path()));

@@ -105,6 +105,7 @@ private:
             if (!known || !has_format(disk().manifest->state().formats, formats[at].first.c_str()))
                 formats.erase(formats.begin() + static_cast<std::ptrdiff_t>(at));
         if (known) return {};
+        is_new_store_ = true;
         auto made = Manifest::create(disk().environment, disk().directory, {.formats = state_->options.formats});
         if (!made) return std::unexpected(std::move(made).error());
         disk().manifest = std::move(*made);
@@ -116,7 +117,8 @@ private:
                                  .directory = disk().directory,
                                  .identity = disk().manifest->identity(),
                                  .read_only = state_->options.read_only,
-                                 .segment_bytes_cap = segment_bytes_cap()};
+                                 .segment_bytes_cap = segment_bytes_cap(),
+                                 .is_new_store = is_new_store_};
         KVILT_TRY_ASSIGN(log, P::Log::open(context, state_->options.log));
         state_->log = std::move(log);
         if constexpr (P::durable) {
@@ -256,6 +258,7 @@ private:
 
     std::unique_ptr<State<P>> state_;
     LogScan scan_{};
+    bool is_new_store_ = false;
     std::vector<RangeTombstone> range_tombstones_{};
 };
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/engine/manifest.hpp>
+#include <kvilt/detail/engine/store_copies.hpp>
 #include <kvilt/detail/env/os_error.hpp>
 
 #include <algorithm>
@@ -21,6 +22,8 @@ struct StoreDirectory {
     std::string directory{};             // absolute
     std::unique_ptr<DirectoryLock> lock{};
     std::optional<Manifest> manifest{};
+
+    StorePermissions permissions() const { return {*environment.files, directory}; }
 
     // Converts a user-supplied path to an absolute one. The file system in `files` redirects any path under `directory`
     // to the directory that was opened, even if that has since been renamed. A user's path must not be redirected, so
@@ -61,6 +64,9 @@ struct DirectoryOptions {
     bool read_only;
     std::uint64_t lock_wait_us;
 };
+
+// Returns the names of the store's files in a directory that is known to hold a store, which may be damaged.
+KVILT_DECL Result<std::vector<std::string>> list_store_files(FileSystem& files, const std::string& directory);
 
 // The error for `error_if_exists`.
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> store_exists(const std::string& directory);

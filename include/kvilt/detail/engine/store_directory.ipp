@@ -4,6 +4,8 @@
 #include <kvilt/detail/backend/catalogue_place.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
 
+#include <cstdlib>
+
 namespace kvilt::engine {
 
 KVILT_DECL std::string StoreDirectory::resolve_user_path(const std::string& path) const {
@@ -80,6 +82,30 @@ KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDire
         }
         disk.environment.clock->sleep_for(from_us(std::min(pause_us, wait_us - waited_us)));
     }
+}
+
+KVILT_DECL Result<std::vector<std::string>> list_store_files(FileSystem& files, const std::string& directory) {
+    KVILT_TRY_ASSIGN(names, files.list(directory));
+    const auto manifest = Manifest::read({.files = &files}, directory);
+    const auto current = parse_current(detail::read_head(files, Manifest::current_path(directory), 64).value_or(""));
+    const auto is_referenced = [&](const std::string& name) {
+        if (name == "CURRENT" || (current && name == manifest_name(*current))) return true;
+        if (!manifest) return false;
+        if (name == "CLOCK") return has_format(manifest->state().formats, expiry_format);
+        if (!detail::is_numbered(name, "table-", 6) || (name.size() > 12 && name[6] == '0')) return false;
+        const std::uint64_t number = std::strtoull(name.c_str() + 6, nullptr, 10);
+        for (const TableFile& table : manifest->state().tables)
+            if (table.number == number) return true;
+        return false;
+    };
+    std::vector<std::string> own;
+    for (std::string& name : names) {
+        auto origin = detail::origin_of(files, directory + "/" + name, manifest ? manifest->identity() : 0);
+        // A bad sector must not keep a node from being rebuilt, but missing permissions must.
+        if (!origin && origin.error().os_code != EIO) return std::unexpected(std::move(origin).error());
+        if (!origin || *origin == detail::Origin::store || is_referenced(name)) own.push_back(std::move(name));
+    }
+    return own;
 }
 
 KVILT_DECL std::unexpected<Error> store_exists(const std::string& directory) {

@@ -10,8 +10,8 @@
 
 namespace kvilt::detail {
 
-// The umask determines the permissions of new files and directories. Symbolic links are followed, except as the last
-// path component of a file that is opened for writing.
+// New files and directories inherit the store's permissions; see posix_permissions.hpp. Symbolic links are followed,
+// except as the last path component of a file that is opened for writing.
 class PosixFileSystem final : public FileSystem {
 public:
     PosixFileSystem() = default;
@@ -42,6 +42,8 @@ public:
     KVILT_DECL std::string absolute(const std::string& path) const override;
 
     KVILT_DECL Result<FileId> identify(const std::string& path) const override;
+    KVILT_DECL std::optional<FileStatus> status(const std::string& path) const override;
+    KVILT_DECL void set_permissions(const std::string& path, const FileStatus& wanted) override;
     KVILT_DECL std::uint64_t free_bytes(const std::string& directory) const override;
 
 private:

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/env/posix_file_system.hpp>
+#include <kvilt/detail/env/posix_permissions.hpp>
 
 #include <sys/statvfs.h>
 
@@ -120,6 +121,15 @@ KVILT_DECL Result<FileId> PosixFileSystem::identify(const std::string& path) con
     return FileId{static_cast<std::uint64_t>(status.st_dev), static_cast<std::uint64_t>(status.st_ino)};
 }
 
+KVILT_DECL std::optional<FileStatus> PosixFileSystem::status(const std::string& path) const {
+    const Place at = place_of(path);
+    return status_at(at.directory, at.name);
+}
+
+KVILT_DECL void PosixFileSystem::set_permissions(const std::string& path, const FileStatus& wanted) {
+    set_permissions_of(open_at(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), wanted);
+}
+
 KVILT_DECL std::uint64_t PosixFileSystem::free_bytes(const std::string& directory) const {
     const detail::FileDescriptor opened = open_at(directory, O_RDONLY | O_DIRECTORY);
     struct statvfs status{};
@@ -141,8 +151,9 @@ KVILT_DECL PosixFileSystem::Place PosixFileSystem::place_of(const std::string& p
 
 KVILT_DECL detail::FileDescriptor PosixFileSystem::open_at(const std::string& path, int flags) const noexcept {
     const Place at = place_of(path);
+    if ((flags & O_CREAT) != 0) return create_file_at(at.directory, at.name, flags);
     return detail::FileDescriptor(
-        detail::retry_interrupted([&] { return ::openat(at.directory, at.name, flags | O_CLOEXEC, 0666); }));
+        detail::retry_interrupted([&] { return ::openat(at.directory, at.name, flags | O_CLOEXEC); }));
 }
 
 KVILT_DECL int PosixFileSystem::stat_of(const std::string& path, struct stat& status) const noexcept {
@@ -152,7 +163,7 @@ KVILT_DECL int PosixFileSystem::stat_of(const std::string& path, struct stat& st
 
 KVILT_DECL int PosixFileSystem::make_directory(const std::string& path) const noexcept {
     const Place at = place_of(path);
-    return ::mkdirat(at.directory, at.name, 0777);
+    return create_directory_at(at.directory, at.name);
 }
 
 KVILT_DECL Result<void> PosixFileSystem::outcome(int returned, const char* operation, const std::string& path) {

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <kvilt/detail/env/posix_lock.hpp>
+#include <kvilt/detail/env/posix_permissions.hpp>
+#include <kvilt/detail/env/store_files.hpp>
 
 namespace kvilt::detail {
 
@@ -67,13 +69,26 @@ KVILT_DECL Result<void> PosixDirectoryLock::take_directory(const std::string& pa
 
 KVILT_DECL Result<void> PosixDirectoryLock::take_file(const std::string& path, LockMode mode) {
     const bool writes = mode == LockMode::exclusive;
-    file_ = open_file(writes ? O_RDWR | O_CREAT : O_RDONLY);
+    file_ = open_file(writes ? O_RDWR : O_RDONLY);
+    if (!file_ && writes && errno == ENOENT) {
+        // A user who may not write to the store would create a file that its owner cannot open.
+        const auto current = status_at(directory_.number(), "CURRENT");
+        if (current && current->user != ::geteuid() &&
+            !FileDescriptor(::openat(directory_.number(), "CURRENT", O_RDWR | O_CLOEXEC | O_NOFOLLOW)) &&
+            errno == EACCES)
+            return detail::os_failure("lock", path, EACCES);
+        file_ = create_file_at(directory_.number(), "LOCK", O_RDWR);
+    }
+    if (!file_ && writes && errno == EEXIST) file_ = open_file(O_RDWR); // another machine was faster
     // Without a LOCK file, the directory lock is enough.
     if (!file_ && !writes && (errno == ENOENT || errno == EACCES)) return {};
     if (!file_) return detail::os_failure("lock", path, errno);
     KVILT_TRY(take(file_, path, mode));
-    wrote_id_ = writes;
-    if (writes) {
+    char text[32];
+    const ssize_t count = writes ? ::pread(file_.number(), text, sizeof text, 0) : -1;
+    // If LOCK is the user's file, it is locked but never written.
+    wrote_id_ = count >= 0 && is_number_line({text, static_cast<std::size_t>(count)});
+    if (wrote_id_) {
         const std::string id = std::to_string(::getpid()) + "\n";
         // The ID is only for error messages, so the lock still works on a full disk.
         if (::ftruncate(file_.number(), 0) == 0 && detail::within_file_size_limit(id.size()))
@@ -83,7 +98,7 @@ KVILT_DECL Result<void> PosixDirectoryLock::take_file(const std::string& path, L
 }
 
 KVILT_DECL detail::FileDescriptor PosixDirectoryLock::open_file(int flags) const noexcept {
-    return detail::FileDescriptor(::openat(directory_.number(), "LOCK", flags | O_CLOEXEC | O_NOFOLLOW, 0666));
+    return detail::FileDescriptor(::openat(directory_.number(), "LOCK", flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
 }
 
 KVILT_DECL Result<void> PosixDirectoryLock::take(const detail::FileDescriptor& what, const std::string& path,

@@ -52,20 +52,23 @@ public:
         for (const std::string& name : names) {
             const auto segment = parse_history_file(name);
             if (!segment) continue;
+            if (is_foreign(*segment)) continue;
             if (log.counts(segment->number))
                 premature_.push_back(path_of(*segment));
             else
                 kept_.push_back(*segment);
         }
         std::sort(kept_.begin(), kept_.end(), [](const auto& a, const auto& b) { return a.number < b.number; });
-        read_timelines();
-        return {};
+        claimed_ = context_.is_new_store;
+        if (!context_.read_only)
+            KVILT_TRY(kvilt::detail::check_replaceable(files(), path_of(std::string(timelines_file))));
+        return read_timelines();
     }
 
     // Must be called before the manifest is rewritten. The caller syncs the directory afterwards.
     void remove_premature() {
         const kvilt::detail::MutexLock lock(mutex_);
-        for (const std::string& path : premature_) static_cast<void>(files().remove(path));
+        for (const std::string& path : premature_) static_cast<void>(kvilt::detail::remove_own(files(), path));
         premature_.clear();
         truncate_last();
         trim(bytes_max_);
@@ -76,9 +79,19 @@ public:
         const kvilt::detail::MutexLock lock(mutex_);
         if (timelines_.size() >= timelines_max) timelines_.erase(timelines_.begin());
         timelines_.push_back({context_.environment.random->next(), recovered});
-        auto written = write_timelines();
+        auto written = write_timelines(claimed_);
         if (!written) timelines_.pop_back();
         return written;
+    }
+
+    // Durably records that the history has subscribers, after which a log without history refuses to write to the
+    // store. Until then, no one has a position, so merely opening a store with history does not lock out its owner.
+    Result<void> claim() {
+        const kvilt::detail::MutexLock lock(mutex_);
+        if (claimed_ || context_.read_only) return {};
+        KVILT_TRY(write_timelines(true));
+        claimed_ = true;
+        return {};
     }
 
     // Returns the current timeline. Its id is 0 if the store has never started one.
@@ -102,7 +115,7 @@ public:
         const SealedSegment segment{number, static_cast<std::uint32_t>(bytes.size())};
         if (bytes.size() > bytes_max_) return;
         const auto linked = files().link(path, path_of(segment));
-        if (!linked && linked.error() != Errc::exists && !copy(path_of(segment), bytes)) return;
+        if (!linked && (linked.error() == Errc::exists ? is_foreign(segment) : !copy(path_of(segment), bytes))) return;
         const kvilt::detail::MutexLock lock(mutex_);
         if (find(number) != kept_.end()) return; // already archived by an earlier, failed attempt to free it
         kept_.push_back(segment);
@@ -111,6 +124,7 @@ public:
 
     // Trims the unused tail of an archived segment's file. Returns true if there was anything to trim.
     bool truncate(const SealedSegment& segment) const {
+        if (is_foreign(segment)) return false;
         auto file = files().open(path_of(segment), OpenMode::write);
         return file && (*file)->size().value_or(0) > segment.end && (*file)->resize(segment.end);
     }
@@ -153,6 +167,10 @@ private:
     std::string path_of(const std::string& name) const { return context_.directory + "/" + name; }
     std::string path_of(const SealedSegment& one) const { return path_of(history_file_name(one.number, one.end)); }
 
+    bool is_foreign(const SealedSegment& one) const {
+        return kvilt::detail::origin_of(files(), path_of(one), context_.identity) == kvilt::detail::Origin::other;
+    }
+
     auto find(SegmentNumber number) const noexcept KVILT_REQUIRES(mutex_) {
         return std::find_if(kept_.begin(), kept_.end(), [&](const auto& one) { return one.number == number; });
     }
@@ -170,7 +188,7 @@ private:
             const auto oldest = std::min_element(kept_.begin(), kept_.end(),
                                                  [](const auto& a, const auto& b) { return a.number < b.number; });
             sum -= oldest->end;
-            static_cast<void>(files().remove(path_of(*oldest)));
+            static_cast<void>(kvilt::detail::remove_own(files(), path_of(*oldest)));
             kept_.erase(oldest);
         }
     }
@@ -190,36 +208,41 @@ private:
     }
 
     // If the file is damaged or missing, no earlier timeline is known and every subscriber sees a gap.
-    void read_timelines() KVILT_REQUIRES(mutex_) {
+    // A file that merely cannot be read is an error, because the next timeline would replace it.
+    Result<void> read_timelines() KVILT_REQUIRES(mutex_) {
         timelines_.clear();
-        auto file = files().open(path_of(std::string(timelines_file)), OpenMode::read);
-        if (!file) return;
-        const auto size = (*file)->size();
-        if (!size || *size > FileHeader::bytes + 8 + timelines_max * 16) return;
-        std::string text(static_cast<std::size_t>(*size), '\0');
-        const auto count = (*file)->read_at(0, text.data(), text.size());
-        if (!count || *count != text.size() || text.size() < FileHeader::bytes + 8) return;
+        auto text = kvilt::detail::read_head(files(), path_of(std::string(timelines_file)),
+                                             FileHeader::bytes + 8 + timelines_max * 16);
+        if (!text) return text.error() == Errc::not_found ? Result<void>() : std::unexpected(std::move(text).error());
+        claimed_ = true;
+        decode_timelines(*text);
+        return {};
+    }
+
+    void decode_timelines(Bytes text) KVILT_REQUIRES(mutex_) {
+        if (text.size() < FileHeader::bytes + 8) return;
         const auto header = FileHeader::read(text, "his");
-        const Bytes body = Bytes(text).substr(0, text.size() - 8);
+        const Bytes body = text.substr(0, text.size() - 8);
         if (!header || header->version != version || header->identity != context_.identity) return;
         if (checksum64(body, 0) != coding::load<std::uint64_t>(text.data() + body.size())) return;
+        claimed_ = header->number != unclaimed_history;
         for (std::size_t at = FileHeader::bytes; at + 16 <= body.size(); at += 16)
             timelines_.push_back(
                 {coding::load<std::uint64_t>(body.data() + at), coding::load<std::uint64_t>(body.data() + at + 8)});
     }
 
-    Result<void> write_timelines() const KVILT_REQUIRES(mutex_) {
+    Result<void> write_timelines(bool claimed) const KVILT_REQUIRES(mutex_) {
         std::string text(FileHeader::bytes, '\0');
-        FileHeader{.version = version, .identity = context_.identity}.write(text.data(), "his");
+        FileHeader{.version = version, .number = claimed ? 0 : unclaimed_history, .identity = context_.identity}.write(
+            text.data(), "his");
         for (const Timeline& one : timelines_) {
             coding::append(text, one.id);
             coding::append(text, one.begin);
         }
         coding::append(text, checksum64(text, 0));
         const std::string path = path_of(std::string(timelines_file));
-        const std::string fresh = path + new_file_suffix;
-        static_cast<void>(files().remove(fresh));
-        KVILT_TRY_ASSIGN(file, files().open(fresh, OpenMode::create));
+        std::string fresh = path + new_file_suffix;
+        KVILT_TRY_ASSIGN(file, kvilt::detail::create_temporary(files(), fresh));
         KVILT_TRY(file->write_at(0, text));
         KVILT_TRY(file->sync());
         KVILT_TRY(files().rename(fresh, path));
@@ -229,6 +252,7 @@ private:
     const LogContext context_;
     const std::size_t bytes_max_;
     mutable Mutex mutex_{};
+    bool claimed_ KVILT_GUARDED_BY(mutex_) = false;
     std::vector<SealedSegment> kept_ KVILT_GUARDED_BY(mutex_){};
     std::vector<std::string> premature_ KVILT_GUARDED_BY(mutex_){};
     std::vector<Timeline> timelines_ KVILT_GUARDED_BY(mutex_){}; // oldest first

@@ -134,9 +134,8 @@ struct LogSegment {
 
     // Replaces the file with a new one that has the same contents. The caller must sync the directory afterwards.
     Result<void> rewrite_to_new_file(FileSystem& files, std::uint32_t to) {
-        const std::string fresh_path = path + new_file_suffix;
-        static_cast<void>(files.remove(fresh_path));
-        KVILT_TRY_ASSIGN(fresh, files.open(fresh_path, OpenMode::create));
+        std::string fresh_path = path + new_file_suffix;
+        KVILT_TRY_ASSIGN(fresh, kvilt::detail::create_temporary(files, fresh_path));
         KVILT_TRY(fresh->write_at(0, {memory.data(), to}));
         KVILT_TRY(fresh->sync());
         KVILT_TRY(files.rename(fresh_path, path));

@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/pages.hpp>
+#include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/log/concept.hpp>
 
 #include <algorithm>
@@ -23,7 +24,16 @@ KVILT_DECL std::optional<std::uint32_t> segment_file_number(std::string_view nam
 
 // The files that log::WithHistory writes; see detail/log/history_files.hpp.
 inline constexpr std::string_view timelines_file = "HISTORY";
-inline bool is_history_file(std::string_view name) { return name == timelines_file || name.starts_with("history-"); }
+// The `number` in the header of HISTORY, if history was added to an existing store and no one has subscribed yet.
+inline constexpr std::uint32_t unclaimed_history = 1;
+
+// Returns whether the directory has a history that subscribers may depend on.
+KVILT_DECL Result<bool> has_claimed_history(FileSystem& files, const std::string& directory);
+
+// Returns the paths of the temporary files among `names`, and of the history files if the log keeps no history. Fails
+// with Errc::incompatible if writing would then cut off subscribers, unless `discards_history` is set.
+KVILT_DECL Result<std::vector<std::string>>
+find_unused_files(const LogContext& context, const std::vector<std::string>& names, bool discards_history);
 
 // Converts an exception into an error. Running out of memory in the middle of a write leaves the file in an unknown
 // state, just like any other write failure.

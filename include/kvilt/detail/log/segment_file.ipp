@@ -22,6 +22,39 @@ KVILT_DECL std::optional<std::uint32_t> segment_file_number(std::string_view nam
     return static_cast<std::uint32_t>(number);
 }
 
+KVILT_DECL Result<bool> has_claimed_history(FileSystem& files, const std::string& directory) {
+    const std::string path = directory + "/" + std::string(timelines_file);
+    KVILT_TRY_ASSIGN(origin, kvilt::detail::origin_of(files, path));
+    if (origin != kvilt::detail::Origin::store) return false;
+    KVILT_TRY_ASSIGN(head, kvilt::detail::read_head(files, path, FileHeader::bytes));
+    const auto header = FileHeader::read(head, "his");
+    return !header || header->number != unclaimed_history;
+}
+
+KVILT_DECL Result<std::vector<std::string>>
+find_unused_files(const LogContext& context, const std::vector<std::string>& names, bool discards_history) {
+    using kvilt::detail::FileKind;
+    std::vector<std::string> paths;
+    if (context.read_only) return paths;
+    for (const std::string& name : names) {
+        if (name == timelines_file && !context.keeps_history && !discards_history) {
+            KVILT_TRY_ASSIGN(claimed, has_claimed_history(*context.environment.files, context.directory));
+            if (claimed)
+                return failure(
+                    Errc::incompatible, "open store",
+                    context.directory +
+                        " keeps history for a change feed, and this store type does not: "
+                        "open it with log::WithHistory or with {.read_only = true}, or delete the history by "
+                        "opening a Store with {.log = {.discard_history = true}}");
+        }
+        const auto kind = kvilt::detail::kind_of_file(name);
+        const bool is_history = kind == FileKind::timelines || kind == FileKind::archive;
+        if (is_history ? !context.keeps_history : kind == FileKind::log && name.ends_with(new_file_suffix))
+            paths.push_back(context.directory + "/" + name);
+    }
+    return paths;
+}
+
 KVILT_DECL bool is_zero_from(Bytes bytes, const File& file, std::size_t at) noexcept {
     static constexpr char zeros[4_KiB] = {};
     while ((at = static_cast<std::size_t>(std::min<std::uint64_t>(file.seek_data(at), bytes.size()))) < bytes.size())

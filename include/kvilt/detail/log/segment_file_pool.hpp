@@ -19,7 +19,7 @@ public:
     using Mutex = kvilt::detail::CheckedMutex<typename Threads::Mutex>;
 
     SegmentFilePool(const LogContext& context, const Options& options)
-        : context_(context), spare_bytes_max_(options.spare_bytes_max),
+        : context_(context), spare_bytes_max_(options.spare_bytes_max), discards_history_(options.discard_history),
           sizes_(options.segment_bytes_min, options.segment_bytes_max, context.segment_bytes_cap) {}
 
     const LogContext& context() const noexcept { return context_; }
@@ -56,20 +56,27 @@ public:
         for (const SealedSegment& sealed : state.sealed) next = std::max(next, sealed.number + 1);
         for (const SegmentNumber number : state.freed) next = std::max(next, number + 1);
         KVILT_TRY_ASSIGN(names, context_.environment.files->list(context_.directory));
+        KVILT_TRY_ASSIGN(unused, find_unused_files(context_, names, discards_history_));
+        for (std::string& path : unused) add_leftover(std::move(path));
+        std::size_t unrecognized = 0;
         for (const std::string& name : names) {
             const auto number = segment_file_number(name);
-            if (!number) {
-                if (is_unfinished_new_file(name) || (!context_.keeps_history && is_history_file(name)))
-                    add_leftover(context_.directory + "/" + name);
-                continue;
-            }
-            next_file_ = std::max(next_file_, *number + 1);
-            KVILT_TRY(load_file(context_.directory + "/" + name, state, segments, next));
+            if (!number) continue;
+            const std::string path = context_.directory + "/" + name;
+            const std::size_t before = headerless_.size();
+            auto loaded = load_file(path, state, segments, next);
+            if (!loaded && loaded.error().os_code == EISDIR) continue;
+            KVILT_TRY(std::move(loaded));
+            if (headerless_.size() == before ||
+                kvilt::detail::may_hold_records(*context_.environment.files, context_.directory, name))
+                next_file_ = std::max(next_file_, *number + 1);
+            else
+                ++unrecognized;
         }
-        // A file that has lost its header may have held a segment with a higher number. To avoid reusing that number,
-        // skip one for each such file.
-        next += static_cast<SegmentNumber>(headerless_.size());
         auto scan = RecoveryAnalysis<Segment>(context_, state, segments, headerless_).run();
+        // A file that has lost its header may have held a segment with a higher number. To avoid reusing that number,
+        // skip one for each such file. If the log has no gap, the unrecognized files are the user's.
+        next += static_cast<SegmentNumber>(headerless_.size() - (scan && scan->bytes_cut == 0 ? unrecognized : 0));
         if (scan)
             for (const SegmentPtr& segment : headerless_) add_leftover(segment->path);
         headerless_.clear();
@@ -81,7 +88,8 @@ public:
 
     // Call this only after the new manifest is durable. A file that cannot be deleted is retried on the next open.
     void remove_leftovers() {
-        for (const std::string& path : leftovers_) static_cast<void>(context_.environment.files->remove(path));
+        for (const std::string& path : leftovers_)
+            static_cast<void>(kvilt::detail::remove_own(*context_.environment.files, path, context_.identity));
         leftovers_.clear();
     }
 
@@ -163,11 +171,6 @@ public:
 
 private:
     static constexpr std::size_t prefault_bytes = 512_KiB; // how much of a new spare file to prefault
-
-    static bool is_unfinished_new_file(std::string_view name) {
-        return name.ends_with(new_file_suffix) &&
-               segment_file_number(name.substr(0, name.size() - std::strlen(new_file_suffix)));
-    }
 
     // Deletes the file on scope exit, including by exception, unless done() has been called.
     class RemoveUnlessDone {
@@ -265,12 +268,13 @@ private:
     // Creates the file with a header that marks it as unused. Without a header, recovery would have to search the whole
     // file for frames.
     Result<SegmentPtr> create(SegmentPtr segment) {
-        RemoveUnlessDone unfinished(*this, *segment);
         auto opened = context_.environment.files->open(segment->path, OpenMode::create);
-        if (!opened) {
-            unfinished.done(); // no file was created
-            return std::unexpected(std::move(opened).error());
+        while (!opened && opened.error() == Errc::exists) { // the user has a file of this name
+            segment->path = named(0)->path;
+            opened = context_.environment.files->open(segment->path, OpenMode::create);
         }
+        if (!opened) return std::unexpected(std::move(opened).error());
+        RemoveUnlessDone unfinished(*this, *segment);
         segment->file = std::move(*opened);
         KVILT_TRY(prepare(*segment));
         unfinished.done();
@@ -324,6 +328,7 @@ private:
 
     const LogContext context_;
     const std::size_t spare_bytes_max_;
+    const bool discards_history_;
     Mutex creating_;      // held while creating a file; acquired before mutex_
     mutable Mutex mutex_; // also guards sizes_, last_ and next_file_
     SegmentSizes sizes_;

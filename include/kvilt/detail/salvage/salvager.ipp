@@ -33,7 +33,7 @@ KVILT_DECL Result<SalvageReport> Salvager::run(const std::string& given_from, co
     const std::string from = files_->absolute(given_from);
     const std::string to = files_->absolute(given_to);
     KVILT_TRY_ASSIGN(originals, inspect(from, to));
-    if (auto prepared = engine::prepare_checkpoint(options_.environment, to); !prepared) {
+    if (auto prepared = engine::prepare_checkpoint(options_.environment, to, {*files_, from}); !prepared) {
         prepared.error().operation = "salvage";
         return std::unexpected(std::move(prepared).error());
     }
@@ -107,7 +107,8 @@ KVILT_DECL Result<void> Salvager::found_ttl(const std::string& directory) {
 
 KVILT_DECL Result<void> Salvager::copy_shard(const Inventory& original, const std::string& to) {
     const std::size_t shard = writers_.size();
-    if (sharded()) KVILT_TRY(engine::prepare_checkpoint(options_.environment, to));
+    if (sharded())
+        KVILT_TRY(engine::prepare_checkpoint(options_.environment, to, {*files_, to.substr(0, to.rfind('/'))}));
     ShardWriter& writer = writers_.emplace_back(options_.environment, to, tables_);
     ShardReader reader(*files_, original, layout_.decompressor, !tables_);
     KVILT_TRY(reader.run([&](const Record& record) {

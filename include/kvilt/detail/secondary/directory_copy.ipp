@@ -113,8 +113,9 @@ KVILT_DECL Result<void> DirectoryCopy::open_tables() {
         if (tables_.contains(table.number)) continue;
         // The writer removes the suffix after the manifest edit, so this order cannot miss the file.
         const std::string path = path_ + "/" + table_file::table_name(table.number);
-        auto file = files_->open(path + table_file::new_table_suffix, OpenMode::read);
-        if (!file && file.error() == Errc::not_found) file = files_->open(path, OpenMode::read);
+        auto file = files_->open(path, OpenMode::read);
+        for (const char* suffix : {table_file::new_table_suffix, ""})
+            if (!file && file.error() == Errc::not_found) file = files_->open(path + suffix, OpenMode::read);
         if (file)
             tables_[table.number] = std::move(*file);
         else if (file.error() != Errc::not_found)
@@ -129,7 +130,7 @@ Result<void> DirectoryCopy::visit_log_files(Visit visit) const {
     for (const std::string& name : names) {
         if (!log::detail::segment_file_number(name)) continue;
         auto file = files_->open(path_ + "/" + name, OpenMode::read);
-        if (!file && file.error() == Errc::not_found) continue;
+        if (!file && (file.error() == Errc::not_found || file.error().os_code == EISDIR)) continue;
         if (!file) return std::unexpected(std::move(file).error());
         KVILT_TRY_ASSIGN(header, read_log_header(**file));
         if (!header || state_.log.counts(header->number)) KVILT_TRY(visit(name, **file, header));

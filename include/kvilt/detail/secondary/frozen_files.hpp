@@ -48,6 +48,7 @@ public:
     KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock(const std::string& directory, LockMode mode) override;
     KVILT_DECL Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const override;
     std::string absolute(const std::string& path) const override { return shared_->live.absolute(path); }
+    std::optional<FileStatus> status(const std::string& path) const override { return shared_->live.status(path); }
     Result<FileId> identify(const std::string& path) const override { return shared_->live.identify(path); }
 
     Result<void> remove(const std::string& path) override { return refuse(path); }

@@ -288,7 +288,7 @@ public:
     {
         const std::lock_guard lock(batches_.mutex());
         const std::string target = disk_.resolve_user_path(directory);
-        KVILT_TRY(engine::prepare_checkpoint(disk_.environment, target));
+        KVILT_TRY(engine::prepare_checkpoint(disk_.environment, target, disk_.permissions()));
         const std::size_t last = shard_index(map_catalogue_key);
         for (std::size_t n = 1; n <= shards_.size(); ++n) {
             const std::size_t shard = (last + n) % shards_.size();

@@ -102,7 +102,7 @@ private:
             bool exists = false;
             if (names)
                 for (const std::string& name : *names) {
-                    const bool has_records = name.starts_with("log-") || name.starts_with("table-");
+                    const bool has_records = kvilt::detail::may_hold_records(*disk_.environment.files, directory, name);
                     if (has_records) used = directory;
                     exists = exists || has_records || name == "CURRENT";
                 }

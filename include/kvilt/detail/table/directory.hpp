@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/table/builder.hpp>
 #include <kvilt/detail/table/reader.hpp>
 #include <kvilt/detail/table/retention.hpp>
@@ -58,13 +59,16 @@ public:
         }
         std::sort(known.begin(), known.end());
         KVILT_TRY_ASSIGN(names, files().list(context_.directory));
-        for (Bytes name : names) {
+        for (const std::string& entry : names) {
+            Bytes name = entry;
             const bool unnamed = name.ends_with(table_file::new_table_suffix);
             if (unnamed) name.remove_suffix(std::strlen(table_file::new_table_suffix));
             const auto number = number_of(name);
             if (!number) continue;
+            const bool listed = std::binary_search(known.begin(), known.end(), *number);
+            if (!listed && !kvilt::detail::may_hold_records(files(), context_.directory, entry)) continue;
             last = std::max(last, *number);
-            if (!std::binary_search(known.begin(), known.end(), *number))
+            if (!listed)
                 leftovers_.push_back(*number);
             else if (unnamed)
                 not_yet_renamed_.push_back(*number);
@@ -92,7 +96,7 @@ public:
     // Any file that cannot be deleted is retried the next time the store is opened.
     void remove_leftovers() {
         if (context_.read_only) return;
-        for (const std::uint64_t number : leftovers_) remove(number);
+        for (const std::uint64_t number : leftovers_) table_file::remove_leftover_table(context_, number);
         leftovers_.clear();
         for (const std::uint64_t number : not_yet_renamed_) name(number);
         not_yet_renamed_.clear();
@@ -103,6 +107,7 @@ public:
     void name(std::uint64_t number) noexcept {
         KVILT_TRY_BLOCK {
             const std::string named = path(number);
+            if (files().exists(named) == true) return; // one of the two files is the user's
             static_cast<void>(files().rename(named + table_file::new_table_suffix, named));
         }
         KVILT_CATCH(const std::bad_alloc&) {}
@@ -113,7 +118,16 @@ public:
     // Returns a file or run number that has not been used before.
     std::uint64_t allocate_number() noexcept { return number_last_.fetch_add(1) + 1; }
 
-    Result<Builder> create() { return Builder::create(context_, allocate_number(), options_); }
+    // Skips a number if the user has a file with either of its names.
+    Result<Builder> create() {
+        for (;;) {
+            const std::uint64_t number = allocate_number();
+            KVILT_TRY_ASSIGN(taken, files().exists(path(number)));
+            if (taken || files().status(path(number))) continue; // exists() misses a dangling symbolic link
+            auto builder = Builder::create(context_, number, options_);
+            if (builder || builder.error() != Errc::exists) return builder;
+        }
+    }
 
     Result<std::shared_ptr<Reader>> open(const TableFile& file) const {
         auto reader = Reader::open(context_, file, cache_);

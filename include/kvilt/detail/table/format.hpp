@@ -27,7 +27,11 @@ KVILT_DECL std::string table_path(const TableContext& context, std::uint64_t num
 // is missing from the manifest, then either the file is obsolete or the manifest has lost an edit.
 inline constexpr const char* new_table_suffix = ".new";
 
+// Removes an SSTable that this process has written or opened, under whichever of its two names it has.
 KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) noexcept;
+
+// Removes the files with this number that are recognizably SSTables of this store.
+KVILT_DECL void remove_leftover_table(const TableContext& context, std::uint64_t number);
 
 struct TableFileOptions {
     // The target block size, from 512 bytes to 256 KiB. 0 selects 4 KiB, or 16 KiB with compression. A larger record

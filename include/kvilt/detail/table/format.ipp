@@ -1,6 +1,7 @@
 // Definitions for format.hpp.
 #pragma once
 
+#include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/table/format.hpp>
 
 namespace kvilt::table_file {
@@ -18,11 +19,19 @@ KVILT_DECL std::string table_path(const TableContext& context, std::uint64_t num
 KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) noexcept {
     KVILT_TRY_BLOCK {
         const std::string path = table_path(context, number);
-        remove_if_possible(*context.environment.files, path);
-        remove_if_possible(*context.environment.files, path + new_table_suffix);
+        if (context.environment.files->exists(path + new_table_suffix) == false)
+            remove_if_possible(*context.environment.files, path);
+        else
+            remove_leftover_table(context, number); // one of the names may be the user's
     }
     KVILT_CATCH(const std::bad_alloc&) { // the next open cleans up the file
     }
+}
+
+KVILT_DECL void remove_leftover_table(const TableContext& context, std::uint64_t number) {
+    for (const char* suffix : {new_table_suffix, ""})
+        (void)kvilt::detail::remove_own(*context.environment.files, table_path(context, number) + suffix,
+                                        context.identity);
 }
 
 KVILT_DECL void Footer::append_to(std::string& to) const {

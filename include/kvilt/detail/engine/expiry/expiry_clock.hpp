@@ -8,6 +8,7 @@
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
+#include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <algorithm>
@@ -178,9 +179,9 @@ private:
     static Result<std::unique_ptr<File>> write_new_file(FileSystem& files, const std::string& directory,
                                                         Deadline time) {
         const std::string path = directory + file_name;
-        const std::string temporary = path + ".new";
-        (void)files.remove(temporary);
-        KVILT_TRY_ASSIGN(file, files.open(temporary, OpenMode::create));
+        KVILT_TRY(detail::check_replaceable(files, path));
+        std::string temporary = path + ".new";
+        KVILT_TRY_ASSIGN(file, detail::create_temporary(files, temporary));
         KVILT_TRY(write(*file, {.time = std::max<Deadline>(time, 1)}));
         KVILT_TRY(files.rename(temporary, path));
         KVILT_TRY(files.sync_directory(directory));

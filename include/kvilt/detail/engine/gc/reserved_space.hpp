@@ -55,6 +55,7 @@ public:
 
     // Adopts the file left by a killed process. It may be smaller than the size that reserve() would choose.
     void adopt(const StoreDirectory& disk) {
+        if (!detail::check_replaceable(*disk.environment.files, path(disk))) return;
         if (const auto file = disk.environment.files->open(path(disk), OpenMode::read))
             bytes_.store(static_cast<std::size_t>((*file)->size().value_or(0)), std::memory_order_relaxed);
     }
@@ -73,7 +74,7 @@ public:
             return;
         }
         bytes_.store(0, std::memory_order_relaxed);
-        static_cast<void>(disk.environment.files->remove(path(disk))); // the file may not exist
+        static_cast<void>(detail::remove_own(*disk.environment.files, path(disk)));
     }
 
 private:
@@ -88,6 +89,7 @@ private:
     [[gnu::noinline]] Result<void> resize(std::size_t bytes, const StoreDirectory& disk) {
         FileSystem& files = *disk.environment.files;
         KVILT_TRY_ASSIGN(exists, files.exists(path(disk)));
+        if (exists) KVILT_TRY(detail::check_replaceable(files, path(disk)));
         KVILT_TRY_ASSIGN(file, files.open(path(disk), exists ? OpenMode::write : OpenMode::create));
         KVILT_TRY(file->reserve(bytes));
         KVILT_TRY(file->resize(bytes));

@@ -28,6 +28,12 @@ HistoryPosition current_position(Engine<P>& engine, LogPosition end, Sequence sn
     return {engine.state().log->history().timeline().id, snapshot, end};
 }
 
+// Records that the engine's history has a subscriber.
+template <class Engine>
+Result<void> claim_history(Engine& engine) {
+    return engine.state().log->claim_history();
+}
+
 // Returns the last sequence of each engine, at an instant when no cross-shard batch is partly published.
 template <class Local>
 std::vector<Sequence> last_sequences(Local& backend) {

@@ -37,6 +37,9 @@ public:
     Result<void> sync_directory(const std::string& path) override {
         return run(path, [path](FileSystem& files) { return files.sync_directory(path); });
     }
+    void set_permissions(const std::string& path, const FileStatus& wanted) override {
+        files_->set_permissions(path, wanted); // only for copies, which are outside the node's directory
+    }
 
     Result<std::unique_ptr<DirectoryLock>> lock(const std::string& directory, LockMode mode) override {
         if (directory != disk_->directory()) return files_->lock(directory, mode);
@@ -54,6 +57,7 @@ public:
     Result<bool> exists(const std::string& path) const override { return files_->exists(path); }
     std::string absolute(const std::string& path) const override { return files_->absolute(path); }
     Result<FileId> identify(const std::string& path) const override { return files_->identify(path); }
+    std::optional<FileStatus> status(const std::string& path) const override { return files_->status(path); }
     std::uint64_t free_bytes(const std::string& directory) const override { return files_->free_bytes(directory); }
 
 private:

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <kvilt/detail/env/no_wait.hpp>
+#include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/ring/isolation/steady_time.hpp>
 #include <kvilt/env/file_system.hpp>
 #include <kvilt/env/thread_executor.hpp>
@@ -89,10 +90,11 @@ public:
         std::unique_lock lock(mutex_);
         if (probe_target_ == nullptr || is_fenced() || !probe_.expired() || steady_us() < last_sync_us_ + interval_us)
             return;
-        const auto write_and_sync = [files = probe_target_, path = directory_ + "/latency-probe"] {
-            (void)files->remove(path); // left behind by a crash
-            if (auto file = files->open(path, OpenMode::create); file && (*file)->write_at(0, "kvilt"))
-                (void)(*file)->sync();
+        const auto write_and_sync = [files = probe_target_, name = directory_ + "/latency-probe"]() -> Result<void> {
+            std::string path = name;
+            KVILT_TRY_ASSIGN(file, kvilt::detail::create_temporary(*files, path));
+            if (file->write_at(0, "kvilt")) (void)file->sync();
+            file.reset();
             return files->remove(path);
         };
         const auto call = std::make_shared<CallOf<decltype(write_and_sync)>>(CallKind::sync, write_and_sync);

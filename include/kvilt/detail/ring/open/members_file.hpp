@@ -4,6 +4,7 @@
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/ring/placement/member_table.hpp>
 #include <kvilt/env/file_system.hpp>
 
@@ -27,7 +28,9 @@ public:
     // with the store's path, so it is invalid for a store elsewhere.
     KVILT_DECL static MembersFile for_departed_node(FileSystem& files, const std::string& directory,
                                                     const std::string& store);
-    static bool matches_file_name(const std::string& name) noexcept { return name.starts_with(prefix); }
+    static bool matches_file_name(const std::string& name) noexcept {
+        return kvilt::detail::is_numbered(name, prefix, 1);
+    }
 
     // Returns the latest readable table, if there is one.
     KVILT_DECL Result<std::optional<MemberTable>> read() const;

@@ -27,14 +27,14 @@ KVILT_DECL Result<void> MembersFile::write(const MemberTable& table) const {
     KVILT_TRY_ASSIGN(names, files_.list(directory_));
     const bool there = std::find(names.begin(), names.end(), name) != names.end(); // left by a failed attempt
     const bool complete = there && read(path);
-    if (there && !complete) KVILT_TRY(files_.remove(path));
-    KVILT_TRY_ASSIGN(file, files_.open(path, complete ? OpenMode::write : OpenMode::create));
+    KVILT_TRY_ASSIGN(file, complete ? files_.open(path, OpenMode::write) : kvilt::detail::recreate(files_, path));
     if (!complete) KVILT_TRY(file->write_at(0, encode(table, seed_)));
     KVILT_TRY(file->sync());
     KVILT_TRY(file->close());
     KVILT_TRY(files_.sync_directory(directory_));
     for (const std::string& previous : names)
-        if (matches_file_name(previous) && previous != name) KVILT_TRY(files_.remove(directory_ + "/" + previous));
+        if (matches_file_name(previous) && previous != name)
+            KVILT_TRY(kvilt::detail::remove_own(files_, directory_ + "/" + previous));
     return {};
 }
 

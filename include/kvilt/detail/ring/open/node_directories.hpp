@@ -6,6 +6,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/detail/engine/node_owner.hpp>
+#include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/ring/open/members_file.hpp>
 #include <kvilt/detail/ring/placement/member_table.hpp>
 #include <kvilt/env/file_system.hpp>
@@ -86,6 +87,10 @@ public:
     // Call before a node of an existing ring creates its directory. Returns Errc::not_found if the parent directory is
     // missing, which may mean that the disk is not mounted.
     KVILT_DECL Result<void> check_parent(NodeId node) const;
+    // Creates the directory of a node that is added to an existing ring, with the ring's owner and mode.
+    KVILT_DECL Result<void> create(NodeId node) const;
+    // Returns whether the node's directory holds a store that is not a node of any ring.
+    KVILT_DECL bool holds_other_store(NodeId node) const;
 
     // Removes only the node's own files, because its directory may be the root of a disk. Returns Errc::locked, and
     // removes nothing, if another store has the directory open.
@@ -94,9 +99,6 @@ public:
     KVILT_DECL Result<void> remove_files(NodeId node, const MemberTable& table) const;
 
 private:
-    // Matches every file name that an engine uses, including those with a temporary suffix.
-    KVILT_DECL static bool is_file_of_node(const std::string& name) noexcept;
-
     FileSystem* files_ = nullptr;
     std::string store_{}; // the store's own directory
     std::uint64_t ring_ = 0;

@@ -61,16 +61,30 @@ KVILT_DECL Result<void> NodeDirectories::check_parent(NodeId node) const {
                    parent + " does not exist: mount the disk or create the directory first");
 }
 
+KVILT_DECL Result<void> NodeDirectories::create(NodeId node) const {
+    KVILT_TRY(check_parent(node));
+    if (!files_->status(store_) || files_->status(of(node))) return {}; // the engine needs no help
+    return engine::StorePermissions(*files_, store_).create_directory(*files_, of(node));
+}
+
+KVILT_DECL bool NodeDirectories::holds_other_store(NodeId node) const {
+    const auto manifest = engine::Manifest::read({.files = files_}, of(node));
+    return manifest && engine::has_format(manifest->state().formats, "partition") &&
+           !engine::has_format(manifest->state().formats, "replication");
+}
+
 KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node) const {
     KVILT_TRY_ASSIGN(there, files_->exists(of(node)));
     if (!there) return {};
     KVILT_TRY(owner(node).check());
+    KVILT_TRY(engine::Manifest::check_not_foreign(*files_, of(node)));
+    if (holds_other_store(node))
+        return failure(Errc::exists, "prepare node", of(node) + " holds another store: move it elsewhere");
     // Other failures to lock are ignored: on a full disk, the lock file may not fit until these files are gone.
     const auto lock = files_->lock(of(node), LockMode::exclusive);
     if (!lock && lock.error() == Errc::locked) return std::unexpected(lock.error());
-    KVILT_TRY_ASSIGN(names, files_->list(of(node)));
-    for (const std::string& name : names)
-        if (is_file_of_node(name)) KVILT_TRY(files_->remove(of(node) + "/" + name));
+    KVILT_TRY_ASSIGN(names, engine::list_store_files(*files_, of(node)));
+    for (const std::string& name : names) KVILT_TRY(files_->remove(of(node) + "/" + name));
     return {};
 }
 
@@ -78,13 +92,6 @@ KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node, const MemberT
     KVILT_TRY(remove_files(node));
     if (table.members[node.number].spec.directory.empty()) return {};
     return MembersFile::for_departed_node(*files_, of(node), store_).write(table);
-}
-
-KVILT_DECL bool NodeDirectories::is_file_of_node(const std::string& name) noexcept {
-    for (const char* begin : {"log-", "table-", "manifest-", "history-", "HISTORY", "CURRENT", "LOCK", "CLOCK",
-                              "LINEAGE", "ballast", "latency-probe"})
-        if (name.starts_with(begin)) return true;
-    return MembersFile::matches_file_name(name) || name.starts_with(engine::NodeOwner::file_name);
 }
 
 } // namespace kvilt::cluster

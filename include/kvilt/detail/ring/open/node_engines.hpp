@@ -104,14 +104,15 @@ public:
         if constexpr (P::tables && P::durable)
             if (options.log.spare_bytes_max != 0) options.reserve_users = reserve_users_;
         if constexpr (P::on_disk) {
-            if (fresh && ring_exists_) KVILT_TRY(directories_.check_parent(node));
             KVILT_TRY(check_not_hung(node));
+            if (fresh && ring_exists_) KVILT_TRY(directories_.create(node));
             KVILT_TRY(directories_.owner(node).check());
             Environment environment = disk_.environment;
             KVILT_TRY_ASSIGN(isolated, isolated_file_system(node));
             if (isolated != nullptr) environment.files = isolated.get(); // the engine opens a file system of its own
             auto engine = Engine::open(options, directory_of(node), environment);
-            if (!engine && engine.error() == Errc::full && files().remove(directory_of(node) + "/ballast"))
+            if (!engine && engine.error() == Errc::full &&
+                kvilt::detail::remove_own(files(), directory_of(node) + "/ballast"))
                 engine = Engine::open(options, directory_of(node), environment); // after a crash on a full disk
             if (engine && fresh) KVILT_TRY(directories_.owner(node).claim());
             if (!engine && !fresh && engine.error() == Errc::not_found)
