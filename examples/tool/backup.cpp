@@ -34,7 +34,7 @@ std::string real_path(const std::string& path) {
 } // namespace
 
 Result<void> back_up(const std::string& directory, const std::string& backups, std::size_t keep) {
-    KVILT_TRY_ASSIGN(store, Store::open(real_path(directory))); // holds the lock until the backup is complete
+    KVILT_TRY_ASSIGN(store, Store::open(real_path(directory)));
     KVILT_TRY(store->verify());
     kvilt::Backups all(real_path(backups));
     Progress progress;

@@ -1,6 +1,8 @@
 #include "commands.hpp"
 
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/env/store_files.hpp>
+#include <kvilt/env/posix.hpp>
 
 #include "collection.hpp"
 #include "json.hpp"
@@ -115,6 +117,19 @@ void print_size(const std::string& name, const Size& size) {
               << size.bytes << '\n';
 }
 
+// Measures the WAL on disk, because the store works on a copy that omits the unused space.
+std::uint64_t wal_bytes(const std::string& directory, std::size_t shards) {
+    kvilt::FileSystem& files = *kvilt::Environment::system().files;
+    std::uint64_t bytes = 0;
+    for (std::size_t shard = 0; shard < shards; ++shard)
+        bytes += wal_bytes(directory + "/shard-" + std::to_string(shard), 0);
+    for (const std::string& name : files.list(directory).value_or(std::vector<std::string>()))
+        if (name.starts_with("log-") && kvilt::detail::may_hold_records(files, directory, name))
+            if (const auto file = files.open(directory + "/" + name, kvilt::OpenMode::read))
+                bytes += (*file)->size().value_or(0);
+    return bytes;
+}
+
 } // namespace
 
 Result<void> info(const std::string& directory) {
@@ -124,8 +139,8 @@ Result<void> info(const std::string& directory) {
                                       [](const Collection& one) { return one.kind == "table"; });
     const DiskUse use = store->disk_use();
     std::cout << "maps            " << collections.size() - static_cast<std::size_t>(tables) << "\ntables          "
-              << tables << "\nWAL             " << use.log_bytes << " bytes\nSSTables        " << use.tables << " ("
-              << use.table_bytes << " bytes)\n";
+              << tables << "\nWAL             " << wal_bytes(directory, store->shards()) << " bytes\nSSTables        "
+              << use.tables << " (" << use.table_bytes << " bytes)\n";
     if (store->shards() > 0) std::cout << "shards          " << store->shards() << '\n';
     if (use.cut_bytes > 0)
         std::cout << "torn write      " << use.cut_bytes << " bytes at the end of the WAL, left by a crash\n";

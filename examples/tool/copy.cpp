@@ -158,12 +158,17 @@ struct Place {
 }
 
 // Creates an LSM store with a WAL. To copy into a different kind of store, create the empty store beforehand.
-Result<void> create_if_absent(const std::string& directory) {
+Result<void> create_if_absent(const std::string& directory, kvilt::engine::StorePermissions permissions) {
     using Empty = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
-    KVILT_TRY_ASSIGN(there, kvilt::Environment::system().files->exists(directory));
+    kvilt::FileSystem& files = *kvilt::Environment::system().files;
+    KVILT_TRY_ASSIGN(there, files.exists(directory));
     if (there) return {};
+    KVILT_TRY(permissions.create_directory(files, directory));
     KVILT_TRY_ASSIGN(store, Empty::open(directory));
-    return store.close();
+    KVILT_TRY(store.close());
+    KVILT_TRY_ASSIGN(names, files.list(directory));
+    for (const std::string& name : names) permissions.apply_to_file(files, directory + "/" + name);
+    return {};
 }
 
 // Opens the store named by `text`, calls use(store), and closes it.
@@ -176,7 +181,6 @@ Result<void> with_store(const std::string& text, Access access, Use use) {
     };
     const Place place = Place::parse(text);
     if (place.scheme.empty()) {
-        if (access == Access::write) KVILT_TRY(create_if_absent(text));
         KVILT_TRY_ASSIGN(store, Store::open(text, access));
         return use_and_close(Directory(std::move(store)));
     }
@@ -202,7 +206,12 @@ Result<void> with_store(const std::string& text, Access access, Use use) {
 } // namespace
 
 Result<void> copy(const std::string& from, const std::string& to) {
-    return with_store(from, Access::read, [&](auto& source) {
+    const kvilt::FileSystem& files = *kvilt::Environment::system().files;
+    if (const auto id = files.identify(from); id && files.identify(to) == *id)
+        return kvilt::failure(kvilt::Errc::invalid_argument, "copy",
+                              "the source and the destination are the same store");
+    return with_store(from, Access::read, [&](auto& source) -> Result<void> {
+        if (Place::parse(to).scheme.empty()) KVILT_TRY(create_if_absent(to, {files, from}));
         return with_store(to, Access::write, [&](auto& target) -> Result<void> {
             Progress progress;
             const auto show = [&](const kvilt::CopyProgress& done) { progress.count(done.entries); };

@@ -64,7 +64,6 @@ public:
         DiskUse use;
         for (const Engine* const engine : engines_) {
             const kvilt::Stats stats = engine->stats();
-            use.log_bytes += stats.log_disk_bytes;
             use.table_bytes += stats.table_bytes;
             use.tables += stats.tables;
             use.cut_bytes += stats.recovery_bytes_cut;

@@ -4,11 +4,28 @@
 #include "progress.hpp"
 #include "store.hpp"
 #include <iostream>
+#include <sys/stat.h>
 
 namespace tool {
 
+namespace {
+
+// If the shell has just created a file for the export, hides it from those who cannot read the store.
+void restrict_output(const std::string& directory) {
+    const kvilt::FileSystem& files = *kvilt::Environment::system().files;
+    const auto store = files.status(directory + "/.");
+    const auto current = files.status(kvilt::engine::Manifest::current_path(directory));
+    struct stat out{};
+    if (!store || !current || ::fstat(STDOUT_FILENO, &out) == -1 || !S_ISREG(out.st_mode) || out.st_size != 0) return;
+    const mode_t may_enter = (store->mode & 0011) * 7;
+    ::fchmod(STDOUT_FILENO, out.st_mode & (0700 | (current->mode & may_enter)));
+}
+
+} // namespace
+
 kvilt::Result<void> export_store(const std::string& directory) {
     KVILT_TRY_ASSIGN(store, Store::open(directory));
+    restrict_output(directory);
     ExportWriter writer(std::cout);
     KVILT_TRY(writer.begin(store->formats()));
     Progress progress;

@@ -3,10 +3,10 @@
 
 #include "commands.hpp"
 #include "store.hpp"
+#include <cstdlib>
 #include <iomanip>
 #include <iostream>
 #include <locale>
-#include <unistd.h>
 
 namespace tool {
 
@@ -42,7 +42,9 @@ Result<void> bench(const std::string& place, std::uint64_t rows, std::size_t val
     const std::string directory = kvilt::Environment::system().files->absolute(place);
     KVILT_TRY_ASSIGN(there, kvilt::Environment::system().files->exists(directory));
     if (!there) return kvilt::failure(kvilt::Errc::not_found, "bench", directory + " does not exist");
-    const RemovedAtEnd store{directory + "/kvilt-bench-" + std::to_string(::getpid())};
+    std::string path = directory + "/kvilt-bench-XXXXXX";
+    if (::mkdtemp(path.data()) == nullptr) return kvilt::detail::os_failure("bench", directory, errno);
+    const RemovedAtEnd store{path};
     const auto speeds = measure_speeds(store.path, rows, value_bytes);
     if (!speeds) return std::unexpected(speeds.error());
     std::cout.imbue(std::locale(std::locale(), new Grouped));

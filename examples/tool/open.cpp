@@ -1,5 +1,6 @@
 // Opens a store after working out its policies from the manifest.
 #include <kvilt/detail/engine/manifest.hpp>
+#include <kvilt/detail/log/segment_file.hpp>
 #include <kvilt/detail/secondary/frozen_files.hpp>
 #include <kvilt/detail/table/format.hpp>
 #include <kvilt/env/posix.hpp>
@@ -7,7 +8,6 @@
 #include "store.hpp"
 #include <algorithm>
 #include <charconv>
-#include <iostream>
 #include <sys/resource.h>
 
 namespace tool {
@@ -41,7 +41,7 @@ std::size_t count_shards(const std::string& layout, const std::vector<std::strin
     if (layout.starts_with("range/"))
         return layout.size() == 6 ? 1 : 2 + static_cast<std::size_t>(std::count(layout.begin(), layout.end(), ','));
     std::size_t count = 0;
-    for (const std::string& name : names) count += name.starts_with("shard-");
+    for (const std::string& name : names) count += kvilt::detail::is_numbered(name, "shard-", 1);
     return count;
 }
 
@@ -79,12 +79,12 @@ Result<void> check_writable(kvilt::FileSystem& files, const std::string& directo
          ++shard)
         KVILT_TRY(check_tables(files, directory + (partition.shards > 0 ? "/shard-" + std::to_string(shard) : "")));
     const std::string first = directory + (partition.shards > 0 ? "/shard-0" : "");
-    KVILT_TRY_ASSIGN(has_history, files.exists(first + "/HISTORY"));
+    KVILT_TRY_ASSIGN(has_history, kvilt::log::detail::has_claimed_history(files, first));
     if (!has_history) return {};
     return refuse(Errc::incompatible, directory + " keeps history for a change feed, so the tool cannot write to it");
 }
 
-// Captures the files of a store that another process has open.
+// Captures the files of a store without locking it, so that a program can keep it open, or open it at any time.
 Result<std::unique_ptr<kvilt::secondary::FrozenFiles>> freeze(kvilt::FileSystem& files, const std::string& directory) {
     if (rlimit limit{}; ::getrlimit(RLIMIT_NOFILE, &limit) == 0) { // every SSTable needs an open descriptor
         limit.rlim_cur = limit.rlim_max;
@@ -92,8 +92,11 @@ Result<std::unique_ptr<kvilt::secondary::FrozenFiles>> freeze(kvilt::FileSystem&
     }
     std::vector<std::string> directories{directory};
     KVILT_TRY_ASSIGN(names, files.list(directory));
-    for (const std::string& name : names)
-        if (name.starts_with("shard-")) directories.push_back(directory + "/" + name);
+    // The manifest of a sharded store never changes, so it can be read without a lock.
+    const auto manifest = kvilt::engine::Manifest::read(kvilt::Environment::system(), directory);
+    if (manifest && format_of(manifest->state().formats, "partition") != "single")
+        for (const std::string& name : names)
+            if (kvilt::detail::is_numbered(name, "shard-", 1)) directories.push_back(directory + "/" + name);
     return kvilt::secondary::FrozenFiles::take(files, directories);
 }
 
@@ -102,13 +105,14 @@ Result<std::unique_ptr<kvilt::secondary::FrozenFiles>> freeze(kvilt::FileSystem&
 Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& directory, const Formats& formats) {
     if (format_of(formats, "partition") == "single") return std::size_t{0};
     KVILT_TRY_ASSIGN(names, files.list(directory));
-    const auto any = [&](const char* begin) {
-        return std::any_of(names.begin(), names.end(), [&](const auto& name) { return name.starts_with(begin); });
+    const auto holds_records = [&](const auto& name) {
+        return kvilt::detail::may_hold_records(files, directory, name);
     };
-    if (any("log-") || any("table-"))
+    const auto is_shard = [](const auto& name) { return kvilt::detail::is_numbered(name, "shard-", 1); };
+    if (std::any_of(names.begin(), names.end(), holds_records))
         return refuse(Errc::incompatible,
                       directory + " is one shard of a store: pass the store's top-level directory instead");
-    if (!any("shard-"))
+    if (std::none_of(names.begin(), names.end(), is_shard))
         return refuse(Errc::incompatible, directory + " keeps its shards in custom directories, which the tool cannot "
                                                       "locate: take a checkpoint and read that instead");
     return count_shards(format_of(formats, "partition layout"), names);
@@ -126,14 +130,14 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access acce
     const std::string directory = files.absolute(given);
     KVILT_TRY_ASSIGN(there, files.exists(directory));
     if (!there) return refuse(Errc::not_found, directory + " does not exist");
-    auto store = open_files(directory, access, kvilt::Environment::system());
-    if (store || store.error() != Errc::locked || access != Access::read) return store;
-    const std::string& holder = store.error().subject;
-    std::cerr << "kvilt: " << holder.substr(0, holder.rfind(": "))
-              << "; reading a snapshot of the data written so far\n";
-    KVILT_TRY_ASSIGN(frozen, freeze(files, directory));
+    KVILT_TRY(kvilt::engine::Manifest::check_not_foreign(files, directory));
+    if (access != Access::read) return open_files(directory, access, kvilt::Environment::system());
+    const auto frozen = freeze(files, directory);
+    if (!frozen && frozen.error() == Errc::not_found && kvilt::engine::Manifest::exists(files, directory) == false)
+        return refuse(Errc::not_found, directory + " does not contain a store");
+    if (!frozen) return std::unexpected(frozen.error());
     kvilt::Environment environment = kvilt::Environment::system();
-    environment.files = frozen.get();
+    environment.files = frozen->get();
     return open_files(directory, access, environment);
 }
 

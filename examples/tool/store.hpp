@@ -51,7 +51,6 @@ public:
 };
 
 struct DiskUse {
-    std::uint64_t log_bytes = 0;
     std::uint64_t table_bytes = 0;
     std::uint64_t tables = 0;
     std::uint64_t cut_bytes = 0; // the size of the torn tail that recovery discarded
@@ -59,8 +58,7 @@ struct DiskUse {
 
 class Store {
 public:
-    // Access::read never modifies a file. If another process has the store open, the tool reads what that process has
-    // written to disk so far, and prints a notice on standard error.
+    // Access::read never modifies a file and takes no lock. It sees what has been written to disk so far.
     //
     // Fails with Errc::not_found, locked, corruption or io. Fails with Errc::incompatible if the tool cannot read or
     // write this kind of store, or if the store has a newer format.

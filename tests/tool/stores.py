@@ -26,6 +26,18 @@ def run(tool, *words):
     return done.returncode, done.stdout.decode(), done.stderr.decode()
 
 
+def check_scan_takes_no_lock(tool, tree, copy):
+    """A program can start while the output of a scan waits in a pager."""
+    shutil.copytree(tree, copy)
+    row = json.dumps({"key": "long", "value": "v" * 200_000})
+    subprocess.run([tool, "import", copy, "-"], input=row.encode(), capture_output=True, check=True)
+    with subprocess.Popen([tool, "scan", copy, "-"], stdout=subprocess.PIPE) as scan:
+        scan.stdout.read(1)
+        written = subprocess.run([tool, "import", copy, "-"], input=b"", capture_output=True, check=False)
+        scan.stdout.read()
+    need(written.returncode == 0 and scan.returncode == 0, f"a scan keeps a writer out: {written.stderr}")
+
+
 def lines(tool, *words):
     code, out, err = run(tool, *words)
     need((code, err) == (0, ""), f"{words} ends with {code}: {err}")
@@ -103,11 +115,12 @@ def check_refusals(tool, stores):
     fcntl.flock(lock, fcntl.LOCK_EX)
     code, out, err = run(tool, "scan", tree, "-")
     need(code == 0 and [json.loads(line) for line in out.splitlines()] == before[1], f"beside a program: {err}")
-    need("LOCK is held by another process; reading a snapshot of the data written so far" in err, err)
+    need(err == "", err)
     code, out, err = run(tool, "import", tree, "-")
     need((code, out) == (1, "") and "LOCK is held by another process: close the store in that process" in err, err)
     os.close(lock)
     need(files(tree) == before[0], "the tool has changed a store that a program has open")
+    check_scan_takes_no_lock(tool, tree, stores / "long")
     table = tree / "table-000002"
     data = bytearray(table.read_bytes())
     data[100] ^= 1
