@@ -42,13 +42,13 @@ public:
     std::unique_ptr<Cursor> scan(kvilt::Range range) const override {
         std::vector<kvilt::engine::Scan<P>> scans;
         for (const Engine* const engine : engines_) scans.push_back(engine->cursor(range, {}, kvilt::KeySpace::all));
-        return std::make_unique<Merged>(std::move(scans));
+        return std::make_unique<Merged>(std::move(scans), engines_.front()->clock_shift());
     }
 
     std::unique_ptr<Cursor> scan_shard(std::size_t shard) const override {
         std::vector<kvilt::engine::Scan<P>> scans;
         scans.push_back(engines_[shard]->cursor(kvilt::all(), {}, kvilt::KeySpace::all));
-        return std::make_unique<Merged>(std::move(scans));
+        return std::make_unique<Merged>(std::move(scans), engines_.front()->clock_shift());
     }
 
     kvilt::Result<std::uint64_t> verify() const override {
@@ -80,7 +80,9 @@ public:
         bool has_deadlines = false;
         batch.for_each([&](const kvilt::LogRecord& record) { has_deadlines |= !record.stamp().empty(); });
         if (has_deadlines) KVILT_TRY(engines_.front()->expiry().enable());
-        return router_ ? router_->commit(batch, kvilt::Always(), {}) : engine_->commit(batch, kvilt::Always(), {});
+        kvilt::Batch own = batch;
+        own.shift_deadlines(engines_.front()->clock_shift());
+        return router_ ? router_->commit(own, kvilt::Always(), {}) : engine_->commit(own, kvilt::Always(), {});
     }
 
     kvilt::Result<void> compact() override {
@@ -93,17 +95,24 @@ public:
 private:
     class Merged final : public Cursor {
     public:
-        explicit Merged(std::vector<kvilt::engine::Scan<P>> scans) : scan_(std::move(scans)) {}
+        Merged(std::vector<kvilt::engine::Scan<P>> scans, std::int64_t clock_shift)
+            : scan_(std::move(scans)), clock_shift_(clock_shift) {}
         void seek(kvilt::Bytes key) override { scan_.seek(key); }
         bool next() override { return scan_.next(); }
         bool prev() override { return scan_.prev(); }
         kvilt::Bytes key() const override { return scan_.key(); }
         kvilt::Bytes value() const override { return scan_.value(); }
-        kvilt::Bytes stamp() const override { return scan_.cell().stamp; }
+        kvilt::Bytes stamp() const override {
+            stamp_ =
+                kvilt::DeadlineStamp(kvilt::shift_deadline(kvilt::DeadlineStamp::read(scan_.cell()), -clock_shift_));
+            return stamp_.bytes();
+        }
         kvilt::Result<void> status() const override { return scan_.status(); }
 
     private:
         kvilt::cluster::MergedScan<P> scan_;
+        std::int64_t clock_shift_; // how far the store's time is ahead of the system clock
+        mutable kvilt::DeadlineStamp stamp_{};
     };
 
     std::unique_ptr<Engine> engine_{}; // null in a sharded store, which uses router_

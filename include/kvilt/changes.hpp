@@ -149,15 +149,19 @@ template <class S, class Use>
     const detail::SubscriptionPoint moment(backend);
     KVILT_TRY(backend.sync());
     Batch records;
+    const auto deliver = [&, shift = detail::clock_shift(backend)](std::string position) {
+        records.shift_deadlines(-shift);
+        return kvilt::pass_on(records, std::move(position), use);
+    };
     for (std::size_t shard = 0; shard < moment.positions().size(); ++shard) {
         auto rows = collections::shard_cursor(backend, shard, all(), moment.at());
         while (rows.next()) {
             records.add({.key = rows.key(), .cell = rows.cell()});
-            if (records.bytes().size() >= part_bytes) KVILT_TRY(kvilt::pass_on(records, {}, use));
+            if (records.bytes().size() >= part_bytes) KVILT_TRY(deliver({}));
         }
         KVILT_TRY(rows.status());
     }
-    KVILT_TRY(kvilt::pass_on(records, cluster::encode_positions(moment.positions()), use));
+    KVILT_TRY(deliver(cluster::encode_positions(moment.positions())));
     return Feed::open(ref, moment.positions());
 }
 
@@ -193,6 +197,7 @@ template <class S, class Key>
                            "the commit erases a range of keys, which the copy does not support: give it the policies "
                            "of the original");
     Batch records = commit.records();
+    if (commit.has_deadlines()) records.shift_deadlines(detail::clock_shift(detail::BackendAccess::backend(copy)));
     if (commit.position().empty())
         records.erase(position_key);
     else

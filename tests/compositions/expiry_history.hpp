@@ -2,6 +2,7 @@
 // directions, and the store is closed, is killed or loses power.
 #pragma once
 
+#include <kvilt/detail/backend/clock_shift.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -77,18 +78,22 @@ private:
         if (!holds && wrong_.empty()) wrong_ = sentence;
     }
 
-    // The time of the store: if the wall clock is behind, it goes on with the monotonic clock, but slower.
+    // The time of the store: it follows the shifted wall clock or, while that is behind, a slower monotonic clock.
     Deadline now() {
         const std::uint64_t ticks = to_us(clock().monotonic_time());
         const std::uint64_t passed = ticks - ticks_;
-        exact_ = std::max(to_us(clock().wall_time()), exact_ + passed - passed / 20);
+        const Deadline wall = to_us(clock().wall_time()), expected = exact_ + passed;
+        constexpr Deadline slewed = 15'000'000;
+        if (expected > wall + shift_ + slewed || wall + shift_ >= expected + shift_ / 2)
+            shift_ = expected > wall + slewed ? (expected - wall) / 1'000 * 1'000 : 0;
+        exact_ = std::max(wall + shift_, exact_ + passed - passed / 20);
         ticks_ = ticks;
         return exact_ - exact_ % 1'000;
     }
     Deadline time_of_store() {
         const auto left = store_->ttl(anchor).value();
         if (!left) return 0;
-        return anchor_deadline - static_cast<Deadline>(left->count());
+        return anchor_deadline + anchor_shift_ - static_cast<Deadline>(left->count());
     }
 
     // Removes what has expired. The store must agree from now on, whatever its clock shows later.
@@ -104,8 +109,8 @@ private:
         case 0:
             return {};
         case 1:
-            deadline = std::max<Deadline>(to_us(clock().wall_time()) + in, 1);
-            return {.expires_at = time_point(deadline)};
+            deadline = std::max<Deadline>(to_us(clock().wall_time()) + in, 1) + shift_;
+            return {.expires_at = time_point(deadline - shift_)};
         default:
             deadline = now() + in;
             return {.expires_in = std::chrono::microseconds(in)};
@@ -250,6 +255,8 @@ private:
             store_ = std::make_unique<S>(S::open(options_.store).value());
         }
         store_->put(anchor, "", {.expires_at = time_point(anchor_deadline)}).value();
+        shift_ = anchor_shift_ =
+            static_cast<Deadline>(kvilt::detail::clock_shift(kvilt::detail::BackendAccess::backend(*store_)));
     }
 
     void compare(RandomNumbers& draw) {
@@ -335,6 +342,8 @@ private:
     std::vector<TakenSnapshot> snapshots_{};
     ExpiringModel pairs_{};
     std::uint64_t exact_ = 0; // the time of the store, as the model has computed it
+    Deadline shift_ = 0;
+    Deadline anchor_shift_ = 0; // when the anchor was written
     std::uint64_t ticks_ = 0;
     std::size_t copies_ = 0;
     std::size_t expired_ = 0;

@@ -1,5 +1,6 @@
 // Simulates power loss and process crashes while values expire, and sets the clock back before reopening the store.
 // Neither an expired value nor a value that it replaced may reappear.
+#include <kvilt/detail/backend/clock_shift.hpp>
 #include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 
@@ -70,7 +71,8 @@ private:
         constexpr Deadline far = 4'000'000'000 * seconds;
         store.put("clock", "", {.expires_at = std::chrono::system_clock::time_point(std::chrono::microseconds(far))})
             .value();
-        return far - static_cast<Deadline>(store.ttl("clock").value()->count());
+        const std::int64_t shift = kvilt::detail::clock_shift(kvilt::detail::BackendAccess::backend(store));
+        return far - static_cast<Deadline>(store.ttl("clock").value()->count() - shift);
     }
 
     std::string check(const sim::CrashState& crash) const {

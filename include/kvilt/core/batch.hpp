@@ -137,6 +137,9 @@ public:
         return {};
     }
 
+    // Moves all deadlines by `us` microseconds: see detail::clock_shift().
+    KVILT_DECL void shift_deadlines(std::int64_t us);
+
     // Records an error from a BatchWriter. Applying the batch fails with the first such error.
     KVILT_DECL void refuse(const Error& error);
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 
 namespace kvilt {
 
@@ -18,6 +19,14 @@ KVILT_DECL void Batch::require(const detail::Fence& fence) {
     for (const auto& known : fences_)
         if (known.get() == &fence) return;
     fences_.push_back(fence.share());
+}
+
+KVILT_DECL void Batch::shift_deadlines(std::int64_t us) {
+    if (us == 0) return;
+    for_each([&](const LogRecord& record) {
+        if (const Deadline deadline = DeadlineStamp::read(record.cell()); deadline != no_deadline)
+            coding::store(bytes_.data() + (record.stamp().data() - bytes_.data()), shift_deadline(deadline, us));
+    });
 }
 
 KVILT_DECL void Batch::refuse(const Error& error) {

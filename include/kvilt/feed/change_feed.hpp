@@ -6,6 +6,7 @@
 
 #include <kvilt/core/commit.hpp>
 #include <kvilt/core/duration.hpp>
+#include <kvilt/detail/backend/clock_shift.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/commit_reader.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
@@ -65,6 +66,7 @@ public:
         if (!has_more()) KVILT_TRY(make_durable());
         if (!has_more()) return std::optional<Commit>();
         KVILT_TRY_ASSIGN(records, take_from(choose_shard()));
+        records.shift_deadlines(-detail::clock_shift(*backend_));
         Commit commit(std::move(records));
         note_position();
         commit.set_position(position_);

@@ -43,6 +43,15 @@ private:
     std::size_t size_ = 0;
 };
 
+/// @cond
+// Moves a deadline by `us` microseconds. The result is at least 1, or no_deadline if it is out of range.
+constexpr Deadline shift_deadline(Deadline deadline, std::int64_t us) noexcept {
+    std::int64_t moved = 0;
+    if (deadline == no_deadline || __builtin_add_overflow(deadline, us, &moved)) return no_deadline;
+    return moved < 1 ? 1 : static_cast<Deadline>(moved);
+}
+/// @endcond
+
 /// Summarizes when the records in a file expire. Maintenance rewrites a file once a quarter of it has expired.
 struct FileDeadlines {
     Deadline first = 0;   ///< The earliest deadline in the file, or 0 if no record has a TTL.

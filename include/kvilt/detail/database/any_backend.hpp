@@ -108,6 +108,7 @@ public:
 
     virtual AnyTransaction* begin_transaction() = 0;
     virtual std::shared_ptr<void>& collections_in_use() = 0;
+    virtual std::int64_t clock_shift() = 0;
     virtual CataloguePlace catalogue_place() { return {}; }
 
     virtual Result<void> sync() = 0;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/stats.hpp>
+#include <kvilt/detail/backend/clock_shift.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/database/any_backend.hpp>
 #include <kvilt/detail/database/erased_capabilities.hpp>
@@ -225,6 +226,7 @@ public:
         std::abort();
     }
     std::shared_ptr<void>& collections_in_use() override { return backend_.collections_in_use(); }
+    std::int64_t clock_shift() override { return detail::clock_shift(backend_); }
     CataloguePlace catalogue_place() override { return detail::catalogue_place(backend_); }
 
     // A sharded store's catalogue needs these two functions, regardless of the handle's capabilities.

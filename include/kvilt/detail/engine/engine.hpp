@@ -291,7 +291,20 @@ public:
         if (!options.has_deadline()) return no_deadline;
         if (!expiry_.enabled()) [[unlikely]]
             KVILT_TRY(expiry_.enable());
-        return options.deadline(now());
+        const Deadline time = now();
+        const Deadline shift = state_->snapshots.clock().shift();
+        if (shift == 0) [[likely]]
+            return options.deadline(time);
+        const Deadline ahead = std::min(shift, time);
+        return shift_deadline(options.deadline(time - ahead), static_cast<std::int64_t>(ahead));
+    }
+
+    // See detail::clock_shift().
+    std::int64_t clock_shift() const
+        requires expires
+    {
+        static_cast<void>(now()); // notices a step of the system clock
+        return static_cast<std::int64_t>(state_->snapshots.clock().shift());
     }
 
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const

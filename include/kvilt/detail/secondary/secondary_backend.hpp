@@ -77,6 +77,7 @@ public:
     // ---- maintenance
 
     std::shared_ptr<void>& collections_in_use() override { return collections_in_use_; }
+    std::int64_t clock_shift() override { return newest()->store->clock_shift(); }
     Result<std::uint64_t> verify() const override { return newest()->store->verify(); }
     Result<std::uint64_t> approximate_size(const Range& range) const override {
         return newest()->store->approximate_size(range);

@@ -6,6 +6,7 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/detail/backend/clock_shift.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
@@ -136,6 +137,13 @@ inline DeadlineStamp deadline_after(std::chrono::microseconds left) {
     return DeadlineStamp(kvilt::deadline_after(left, system_time()));
 }
 
+// Returns the time on the system clock at which a record of `backend` expires.
+template <class Backend>
+Deadline system_deadline(Backend& backend, const Cell& cell) {
+    const Deadline deadline = DeadlineStamp::read(cell);
+    return deadline == no_deadline ? deadline : shift_deadline(deadline, -detail::clock_shift(backend));
+}
+
 // A ring needs a second read to report a TTL, which a copy skips if the ring has never stored one.
 template <class Backend>
 bool may_have_ttls([[maybe_unused]] Backend& backend) {
@@ -150,7 +158,8 @@ Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
     if constexpr (!S::template has<Capability::expires>) {
         to.add({.key = rows.key(), .cell = {.value = rows.value()}});
     } else if constexpr (Provides<BackendOf<S>, Capability::deadlines>) {
-        to.add({.key = rows.key(), .cell = rows.cell()});
+        const DeadlineStamp stamp(collections::system_deadline(detail::BackendAccess::backend(from), rows.cell()));
+        to.add({.key = rows.key(), .cell = {.stamp = stamp.bytes(), .value = rows.value()}});
     } else if (!collections::may_have_ttls(detail::BackendAccess::backend(from))) {
         to.add({.key = rows.key(), .cell = {.value = rows.value()}});
     } else {
@@ -206,7 +215,7 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
     auto& backend = detail::BackendAccess::backend(from);
     std::vector<CurrentValue> values(keys.size());
     const auto take = [&](std::size_t n, const Record& record) {
-        values[n] = {std::string(record.cell.value), DeadlineStamp::read(record.cell)};
+        values[n] = {std::string(record.cell.value), collections::system_deadline(backend, record.cell)};
     };
     if constexpr (Provides<BackendOf<S>, Capability::pipelining>) {
         const std::vector<Bytes> bytes(keys.begin(), keys.end());
@@ -346,10 +355,13 @@ private:
 
     using Records = std::map<Bytes, const LogRecord*>;
 
-    Result<void> prepare(const Batch& records) {
+    Result<void> prepare(Batch& records) {
         bool has_deadlines = false;
         records.for_each([&](const LogRecord& record) { has_deadlines |= !record.stamp().empty(); });
-        return has_deadlines ? begin_deadlines() : Result<void>();
+        if (!has_deadlines) return {};
+        KVILT_TRY(begin_deadlines());
+        records.shift_deadlines(detail::clock_shift(backend_));
+        return {};
     }
     // Prepares the target for values with a TTL. An on-disk store has to change its format before it stores the first
     // one.

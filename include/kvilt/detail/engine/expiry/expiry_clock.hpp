@@ -20,6 +20,14 @@ namespace kvilt::engine {
 // All engines of a store share one ExpiryClock. An on-disk store persists an upper bound on every time that the clock
 // has returned. A record that has expired once therefore stays expired, even after a crash followed by a backward step
 // of the system clock. Thread-safe under threads::Many.
+//
+// The store's time is the system time plus a shift, which is normally 0.
+//
+// 1. If that sum falls more than `slewed_us_max` behind, the system clock was set back, and the shift grows by the
+//    difference. Time keeps its full speed, also while the store is closed. A smaller difference is slewed away.
+// 2. If the system clock then leaps ahead by at least half of the shift, we take the step back to have been the
+//    mistake, and the shift shrinks. Any other leap counts as time that has passed, as it does during a suspend.
+// 3. Stored deadlines are in the store's time. Absolute times are converted when they enter or leave the store.
 template <ThreadsTag Threads>
 class ExpiryClock {
 public:
@@ -42,6 +50,7 @@ public:
             exact_ = stored_.time = stored.time;
             boot_id_ = clock_->boot_id();
             if (stored.boot_id != 0 && stored.boot_id == boot_id_) resume_from(stored);
+            if (stored.shift.us != 0) resume_shift(stored.shift);
             if (!read_only && (*file)->has_other_links())
                 KVILT_TRY(create_file(files, directory)); // a hard-linked copy of the store needs its own file
             else if (!read_only)
@@ -56,7 +65,7 @@ public:
     // Creates the CLOCK file and makes it durable.
     Result<void> create_file(FileSystem& files, const std::string& directory) {
         const detail::MutexLock lock(mutex_);
-        KVILT_TRY_ASSIGN(file, write_new_file(files, directory, stored_.time));
+        KVILT_TRY_ASSIGN(file, write_new_file(files, directory, {.time = stored_.time, .shift = sample()}));
         file_ = std::move(file);
         boot_id_ = clock_->boot_id();
         return {};
@@ -65,7 +74,7 @@ public:
     // Writes a CLOCK file to a new checkpoint directory.
     Result<void> copy_to(FileSystem& files, const std::string& directory) const {
         const detail::MutexLock lock(mutex_);
-        KVILT_TRY(write_new_file(files, directory, exact_));
+        KVILT_TRY(write_new_file(files, directory, {.time = exact_, .shift = sample()}));
         return {};
     }
 
@@ -73,22 +82,34 @@ public:
     // calls read its cache line without writing to it.
     Deadline now() {
         if (!started()) return 0;
-        const Deadline wall = round(to_us(clock_->wall_time()));
+        const Deadline wall = round(to_us(clock_->wall_time()) + shift());
         const Deadline last = last_.load(std::memory_order_acquire);
         return wall == last ? last : advance();
     }
 
+    // Returns how far the store's time is set ahead of the system clock, as of the last now().
+    Deadline shift() const noexcept { return shift_.load(std::memory_order_relaxed); }
+
     // Persists the exact time on a clean close, so that the next open does not have to jump ahead.
     void settle() {
         const detail::MutexLock lock(mutex_);
-        if (file_ != nullptr) (void)write(*file_, {.time = read_clocks()});
+        if (file_ != nullptr) (void)write(*file_, {.time = read_clocks(), .shift = sample()});
     }
 
 private:
     static constexpr Deadline tick_us = 1'000;
     static constexpr std::uint64_t slower_by = 20; // run 1/20 slower while the system clock is behind
+    static constexpr Deadline slewed_us_max = ahead_us + ahead_us / 2;
     static constexpr std::size_t copy_bytes = 512; // one sector, which a device writes atomically
     static constexpr std::size_t file_bytes = 2 * copy_bytes;
+
+    // The shift, with a reading of the clocks from which the next process can tell a leap from the passage of time.
+    struct Shift {
+        Deadline us = 0;
+        Deadline time = 0;
+        std::uint64_t ticks = 0;
+        std::uint64_t boot_id = 0;
+    };
 
     // Two upper bounds on the times that now() has returned. The first, `time`, is always valid. The second is
     // `at_boot` plus the current monotonic time. It is much tighter, but valid only until the next reboot. After a
@@ -97,19 +118,44 @@ private:
         Deadline time = 0;
         std::uint64_t boot_id = 0; // 0 if `at_boot` is not set
         Deadline at_boot = 0;
+        Shift shift{};
     };
 
     static Deadline round(Deadline time) noexcept { return time - time % tick_us; }
 
-    // While the system clock is behind, time follows the monotonic clock at a slightly slower rate, so it never moves
-    // backwards and the system clock eventually catches up. The monotonic clock is read second, so that a pause between
-    // the two reads is not mistaken for a forward step of the system clock.
+    Shift sample() const noexcept { return {shift(), exact_, ticks_, boot_id_}; }
+
+    // Applies rule 2. `expected` is the store's time according to the monotonic clock.
+    void absorb_leap(Deadline wall, Deadline expected) noexcept {
+        constexpr Deadline year_us = Deadline{365} * 24 * 3'600 * 1'000'000; // no suspend is longer
+        if (wall + shift() < expected + std::min(shift() / 2, year_us)) return;
+        shift_.store(expected > wall + slewed_us_max ? round(expected - wall) : 0, std::memory_order_relaxed);
+    }
+
+    // After a reboot, only the uptime is known to have passed.
+    void resume_shift(const Shift& stored) noexcept {
+        const Deadline wall = to_us(clock_->wall_time());
+        ticks_ = to_us(clock_->monotonic_time());
+        const std::uint64_t since = stored.boot_id == boot_id_ ? std::min(stored.ticks, ticks_) : 0;
+        stored_.shift = stored;
+        shift_.store(stored.us, std::memory_order_relaxed);
+        absorb_leap(wall, stored.time + ticks_ - since);
+        exact_ = std::max(exact_, wall + shift());
+    }
+
+    // While the system clock is slightly behind, time follows the monotonic clock at a slightly slower rate, so it
+    // never moves backwards and the system clock eventually catches up. The monotonic clock is read second, so that a
+    // pause between the two reads is not mistaken for a forward step of the system clock.
     Deadline read_clocks() noexcept KVILT_REQUIRES(mutex_) {
         const Deadline wall = to_us(clock_->wall_time());
         const std::uint64_t ticks = to_us(clock_->monotonic_time());
         const std::uint64_t passed = ticks - ticks_;
-        if (wall <= exact_ && passed < tick_us) return exact_; // too short an interval to scale accurately
-        exact_ = std::max(wall, exact_ + passed - passed / slower_by);
+        if (exact_ + passed > wall + shift() + slewed_us_max)
+            shift_.store(round(exact_ + passed - wall), std::memory_order_relaxed);
+        else if (shift() != 0)
+            absorb_leap(wall, exact_ + passed);
+        if (wall + shift() <= exact_ && passed < tick_us) return exact_; // too short an interval to scale accurately
+        exact_ = std::max(wall + shift(), exact_ + passed - passed / slower_by);
         ticks_ = ticks;
         return exact_;
     }
@@ -119,10 +165,11 @@ private:
         read_clocks();
         const Deadline bound = stored_.at_boot + ticks_;
         const bool leaped = stored_.boot_id != 0 && exact_ > bound;
-        if (file_ != nullptr && (exact_ > stored_.time || leaped)) {
+        if (file_ != nullptr && (exact_ > stored_.time || leaped || shift() != stored_.shift.us)) {
             if (stored_.boot_id == 0 || leaped || exact_ + tick_us < bound) stored_.at_boot = exact_ + tick_us - ticks_;
             stored_.boot_id = boot_id_;
             stored_.time = exact_ + ahead_us;
+            stored_.shift = sample();
             // Ignore a failed write. It could make expired records reappear only if the system clock were also set
             // back.
             (void)write(*file_, stored_);
@@ -150,6 +197,12 @@ private:
                 coding::append(text, stored.at_boot);
                 coding::append(text, checksum64(Bytes(text).substr(copy), copy));
             }
+            if (const Shift& shift = stored.shift; shift.us != 0) {
+                text.resize(copy + 40);
+                for (const std::uint64_t field : {shift.us, shift.time, shift.ticks, shift.boot_id})
+                    coding::append(text, field);
+                coding::append(text, checksum64(Bytes(text).substr(copy), copy));
+            }
             text.resize(copy + copy_bytes);
         }
         KVILT_TRY(file.write_at(0, text));
@@ -167,6 +220,9 @@ private:
         for (std::size_t copy = 0; copy + copy_bytes <= count; copy += copy_bytes) {
             if (!valid(copy, 8)) continue;
             latest.time = std::max(latest.time, coding::load<Deadline>(&text[copy]));
+            const auto field = [&](std::size_t at) { return coding::load<std::uint64_t>(&text[copy + at]); };
+            if (valid(copy, 72) && field(48) >= latest.shift.time)
+                latest.shift = {field(40), field(48), field(56), field(64)};
             if (!valid(copy, 32)) continue;
             latest.boot_id = coding::load<std::uint64_t>(&text[copy + 16]);
             latest.at_boot = std::max(latest.at_boot, coding::load<Deadline>(&text[copy + 24]));
@@ -177,12 +233,13 @@ private:
     }
 
     static Result<std::unique_ptr<File>> write_new_file(FileSystem& files, const std::string& directory,
-                                                        Deadline time) {
+                                                        Stored stored) {
         const std::string path = directory + file_name;
         KVILT_TRY(detail::check_replaceable(files, path));
         std::string temporary = path + ".new";
         KVILT_TRY_ASSIGN(file, detail::create_temporary(files, temporary));
-        KVILT_TRY(write(*file, {.time = std::max<Deadline>(time, 1)}));
+        stored.time = std::max<Deadline>(stored.time, 1);
+        KVILT_TRY(write(*file, stored));
         KVILT_TRY(files.rename(temporary, path));
         KVILT_TRY(files.sync_directory(directory));
         return file;
@@ -190,6 +247,7 @@ private:
 
     const Clock* clock_;
     typename Threads::template Atomic<Deadline> last_{0};
+    typename Threads::template Atomic<Deadline> shift_{0}; // changes under mutex_
     // Guards the fields below once the clock has started. open() and start() run before that, without the lock.
     [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex> mutex_{};
     Deadline exact_ = 0;

@@ -1,0 +1,95 @@
+// Checks that TTLs are exact after the system clock has been wrong.
+#include <kvilt/changes.hpp>
+#include <kvilt/copy.hpp>
+#include <kvilt/database.hpp>
+#include <kvilt/testing/memory_world.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../stores.hpp"
+
+using namespace kvilt;
+
+namespace {
+
+void step(MemoryWorld& world, std::chrono::seconds by) { world.clock().set_wall_time(world.clock().wall_time() + by); }
+
+void run_ahead_once(MemoryWorld& world, auto& store, std::chrono::seconds by) {
+    store.put("expired", "", {.expires_in = 10s}).value();
+    step(world, by);
+    CHECK_FALSE(store.get("expired").value());
+    step(world, -by);
+}
+
+} // namespace
+
+TEST_CASE("new TTLs are exact after the clock was ahead") {
+    enum Restart { none, closed, killed, rebooted };
+    for (const std::chrono::minutes ahead : {1min, 60min, 365 * 24 * 60min}) {
+        for (const Restart how : {none, closed, killed, rebooted}) {
+            CAPTURE(ahead.count());
+            CAPTURE(how);
+            auto world = std::make_unique<MemoryWorld>();
+            Environment environment = world->environment();
+            std::optional db(Database::open("store", {.environment = &environment}).value());
+            const auto pass = [&](Duration time) {
+                if (how == none) return world->clock().advance(time);
+                if (how != killed) db->close().value();
+                auto next = how == rebooted ? world->crash(CrashChoice::nothing_unsynced()) : world->kill();
+                db.reset();
+                world = std::move(next);
+                world->clock().advance(time);
+                environment = world->environment();
+                db.emplace(Database::open("store", {.environment = &environment}).value());
+            };
+            run_ahead_once(*world, *db, ahead);
+            pass(1s);
+            db->put("relative", "", {.expires_in = 24h}).value();
+            db->put("absolute", "", {.expires_at = world->clock().wall_time() + 24h}).value();
+            db->put("past", "", {.expires_at = world->clock().wall_time() - 1s}).value();
+            for (const char* key : {"expired", "past"}) CHECK_FALSE(db->get(key).value());
+            pass(23h);
+            for (const char* key : {"relative", "absolute"}) CHECK(db->ttl(key).value() == 1h);
+            pass(1h);
+            for (const char* key : {"relative", "absolute"}) CHECK_FALSE(db->get(key).value());
+        }
+    }
+}
+
+TEST_CASE("correcting a clock that was behind ages no value") {
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    auto db = Database::open("store", {.environment = &environment}).value();
+    db.put("before", "", {.expires_in = 1h}).value();
+    step(world, -400'000h);
+    db.put("during", "", {.expires_in = 1h}).value();
+    SUBCASE("while the store is open") { step(world, 400'000h - 1min); }
+    SUBCASE("while it is closed") {
+        db.close().value();
+        step(world, 400'000h);
+        db = Database::open("store", {.environment = &environment}).value();
+    }
+    db.put("after", "", {.expires_at = world.clock().wall_time() + 1h}).value();
+    for (const char* key : {"before", "during", "after"}) CHECK(db.ttl(key).value() == 1h);
+}
+
+TEST_CASE("feeds and copies convert expiry times between stores whose clocks were ahead") {
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    auto source = test_stores::SharedFeedTree::open("source", {}, environment).value();
+    auto target = Database::open("target", {.environment = &environment}).value();
+    run_ahead_once(world, source, 1'000h);
+    run_ahead_once(world, target, 50h);
+    auto feed = subscribe(source).value();
+    source.put("token", "", {.expires_in = 1h}).value();
+    SUBCASE("a commit") {
+        const auto commit = feed.next().value();
+        CHECK(commit->begin()->expires_at == world.clock().wall_time() + 1h);
+        kvilt::apply(target, *commit, "at").value();
+    }
+    SUBCASE("the initial copy") {
+        copy_and_subscribe(source, [&](const Commit& part) { return kvilt::apply(target, part, "at"); }).value();
+    }
+    SUBCASE("a copy") { kvilt::copy(source, target).value(); }
+    CHECK(target.ttl("token").value() == 1h);
+}
