@@ -451,6 +451,7 @@ public:
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Answer<std::uint64_t> approximate_size() const {
         KVILT_TRY(this->check());
+        KVILT_TRY(this->check_exists());
         return detail::approximate_size(*backend_, all_rows());
     }
 

@@ -474,7 +474,7 @@ public:
                       "partition::ScatterGather<partition::Ring<>>.");
         return detail::make_scan_range<void, Row>(backend_.lifetime(), [this] {
             return collections::UpgradingCursor(collections::scan_all(*backend_, prefix(indexes().rows()), at_.at()),
-                                                collection_);
+                                                collection_, *backend_, at_.at());
         });
     }
 
@@ -544,6 +544,7 @@ public:
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Answer<std::uint64_t> approximate_size() const {
         KVILT_TRY(this->check());
+        KVILT_TRY(this->check_exists());
         KVILT_TRY_ASSIGN(bytes, detail::approximate_size(*backend_, prefix(collection_->rows())));
         for (const std::string& index : collection_->index_prefixes()) {
             KVILT_TRY_ASSIGN(in_index, detail::approximate_size(*backend_, prefix(index)));
@@ -598,6 +599,8 @@ public:
             KVILT_TRY(collections::check_index_at<S>(*backend_, at_, *collection_, position));
         Result<std::uint64_t> rows =
             indexes().verify(*backend_, at_.pin(*backend_), [this](const Row& row) { return key_of(row); });
+        KVILT_TRY(this->check());
+        KVILT_TRY(this->check_exists());
         if constexpr (!collections::is_snapshot<S>) // another process may have dropped or replaced an index
             for (std::size_t position = 0; position != Indexes::size; ++position)
                 KVILT_TRY(collection_->check_index(position));

@@ -57,6 +57,8 @@ void older_writes_keep_new_fields(TwoProcesses world) {
     rename_map(world.store(1), "users", "people").value();
     older.put(2, {2, "bob"}).value();
     CHECK(drop_map(world.store(1), "people").value());
+    CHECK(older.get(2).error() == Errc::not_found);
+    CHECK(older.count().error() == Errc::not_found);
     CHECK(older.put(3, {3, "carl"}).error() == Errc::not_found);
 }
 

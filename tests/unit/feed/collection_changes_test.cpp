@@ -227,6 +227,8 @@ TEST_CASE("a handle on a replica reports the drop of its collection and refuses 
         apply(replica, *commit, "at").value();
         if (error_of(counts.visit_changes(*commit, Journal{text})) != Errc::not_found) continue;
         text += "reopen ";
+        CHECK(counts.get("new").error() == Errc::not_found);
+        CHECK(counts.count().error() == Errc::not_found);
         counts = Counts::open_existing(replica, "counts").value();
         counts.visit_changes(*commit, Journal{text}).value();
     }

@@ -209,6 +209,37 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a table in a secondary notices a new sche
     CHECK(parcels.get(1).value()->zone == 7);
 }
 
+TEST_CASE_FIXTURE(WriterAndSecondary, "a table that the writer has replaced does not read as empty") {
+    Parcels::open(writer, "parcels").value().put({1, 7}).value();
+    reader.refresh().value();
+    const auto parcels = Parcels::open(reader, "parcels").value();
+    const auto before = reader.snapshot();
+
+    Parcels::open(writer, "next").value().put({1, 8}).value();
+    drop_table(writer, "parcels").value();
+    rename_table(writer, "next", "parcels").value();
+    reader.refresh().value();
+    const auto check_fails = [](const auto& table, Errc code) {
+        const auto fails = [&](const auto& result) { return !result.has_value() && result.error() == code; };
+        CHECK(fails(table.get(1)));
+        CHECK(fails(table.contains(1)));
+        CHECK(fails(table.ttl(1)));
+        CHECK(fails(table.get_many(std::vector{1, 2})));
+        CHECK(fails(table.count()));
+        CHECK_FALSE(table.template by<&Parcel::zone>(7).count().has_value());
+    };
+    check_fails(parcels, Errc::not_found);
+    check_fails(reader.snapshot().in(parcels), Errc::not_found);
+    CHECK(transact(reader, [&](auto& t) { return !t.in(parcels).get(1).has_value(); }).value());
+
+    CHECK(before.in(parcels).count().value() == 1);
+    CHECK_FALSE(before.in(parcels).get(2).value());
+    const auto reopened = Parcels::open(reader, "parcels").value();
+    CHECK(reopened.get(1).value()->zone == 8);
+    CHECK_FALSE(reader.snapshot().in(reopened).get(2).value());
+    check_fails(before.in(reopened), Errc::incompatible);
+}
+
 // Tests invariant 5 of FrozenFiles.
 TEST_CASE("a secondary of a sharded store sees rows and index entries that match its catalogue") {
     const commits::Shards::Options options{.partition = {.shards = 3}};

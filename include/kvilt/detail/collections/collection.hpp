@@ -7,6 +7,7 @@
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/core/fence.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/core/small_buffer.hpp>
 #include <kvilt/front/scan_range.hpp>
 
@@ -49,6 +50,8 @@ class SchemaHistory;
 //   4. A thread that reads a newer entry raises the in-memory generation before it writes a row for that entry.
 //   5. A write preserves the fields and maintains the indexes that the program does not declare. If it cannot, it fails
 //      with Errc::incompatible.
+//   6. A drop changes the entry before it erases a row. A read that may have missed rows therefore checks afterwards
+//      that the collection still exists: see check_exists().
 //
 // Index builds and migrations are explained at Upgrade in schema/upgrade.ipp, and index maintenance in index_set.hpp.
 
@@ -86,6 +89,7 @@ struct Definition {
     std::uint32_t tag = 0;
     bool is_tagged = false;
     bool has_unknown_fields = false;
+    bool proves_existence = false;              // whether the collection is readable for as long as the fence holds
     std::shared_ptr<CollectionsInUse> in_use{}; // owns fence.newest
     // Keeps the collection registered as in use. A batch shares ownership of this Definition through the fence, so the
     // registration lasts for as long as the batch exists.
@@ -182,6 +186,21 @@ public:
 
     [[gnu::cold]] KVILT_DECL Result<std::string> upgrade(Bytes key, Bytes stored) const;
 
+    // The fast path of check_exists().
+    bool surely_exists(bool in_snapshot) const noexcept {
+        const Definition& current = definition();
+        return current.proves_existence && current.fence.holds() && !(in_snapshot && may_have_predecessor_);
+    }
+
+    // Fails with Errc::not_found if the collection has been dropped, and with Errc::incompatible if replication has
+    // replaced it with one of another kind or key type.
+    KVILT_DECL Result<void> check_exists() const;
+
+    // Like check_exists(), but for the state in which `read` looks up a key. For a snapshot, it also fails with
+    // Errc::incompatible if the name belongs to another collection there.
+    KVILT_DECL Result<void> check_exists_in(detail::FunctionRef<Result<Catalogue::Value>(Bytes)> read,
+                                            bool is_snapshot) const;
+
     // Fails with Errc::incompatible if the program's index at `position` has been dropped or disabled. Call this after
     // the query has taken its snapshot.
     KVILT_DECL Result<void> check_index(std::size_t position) const;
@@ -239,6 +258,7 @@ private:
     std::vector<CatalogueIndex> indexes_{};
     std::vector<std::string> index_prefixes_{};
     bool tagged_;
+    bool may_have_predecessor_ = false; // another collection may have had this name
     bool is_draft_ = false;
     bool unrecorded_ = false; // open() could not record the program's schema
     // The tag of rows that can be decoded without an upgrade. If the program has migrations, it matches no tag.
@@ -265,6 +285,33 @@ Result<Value> decode_row(const Collection& collection, Bytes key, Bytes stored) 
         return decode_value<Value>(stored);
     KVILT_TRY_ASSIGN(upgraded, collection.upgrade(key, stored));
     return decode_value<Value>(upgraded);
+}
+
+// Rings and Redis cannot drop collections.
+template <class Backend>
+concept MayLoseCollections = !Provides<Backend, Capability::replicated> && !Provides<Backend, Capability::lists_keys>;
+
+template <class Backend>
+[[gnu::always_inline]] inline bool surely_exists(const Collection& collection, ReadAtOf<Backend> at) noexcept {
+    return !MayLoseCollections<Backend> || collection.surely_exists(at.snapshot != nullptr);
+}
+
+// Tells absent rows from a collection that another process or a change feed has dropped. Call this after the read.
+template <class Backend>
+[[gnu::noinline]] Result<void> check_exists([[maybe_unused]] const Backend& backend,
+                                            [[maybe_unused]] const Collection& collection,
+                                            [[maybe_unused]] ReadAtOf<Backend> at) {
+    if constexpr (MayLoseCollections<Backend>) {
+        if (collections::surely_exists<Backend>(collection, at)) return {};
+        if (at.snapshot == nullptr && !InTransaction<Backend>) return collection.check_exists();
+        const auto read = [&](Bytes key) -> Result<Catalogue::Value> {
+            Catalogue::Value entry;
+            KVILT_TRY(detail::view_value(backend, key, at, [&](Bytes bytes) { entry = bytes; }));
+            return entry;
+        };
+        return collection.check_exists_in(read, !InTransaction<Backend>);
+    }
+    return {};
 }
 
 // The callback of read_row(). Its common path ends in a tail call, so that it needs no stack frame when a type-erased
@@ -323,10 +370,14 @@ Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const C
                                       ReadAtOf<Backend> at = {}) {
     Answer<std::optional<Value>> row; // the only object returned, so that the value is never moved
     RowDecoder<Value> decoder(collection, row);
-    if (auto present = detail::view_value(backend, key, at, decoder))
-        decoder.finish(key);
-    else
+    if (auto present = detail::view_value(backend, key, at, decoder); !present) {
         detail::set_error(row, present.error());
+    } else if (*present) {
+        decoder.finish(key);
+    } else if (!collections::surely_exists<Backend>(collection, at)) [[unlikely]] {
+        if (auto exists = collections::check_exists(backend, collection, at); !exists)
+            detail::set_error(row, exists.error());
+    }
     return row;
 }
 

@@ -120,7 +120,7 @@ KVILT_DECL bool Definition::predates_migration(Bytes stored) const noexcept {
 
 KVILT_DECL Result<std::optional<std::string>> Definition::staged_form(Bytes row_key, Bytes stored) const {
     if (!catalogue || !predates_migration(stored)) return std::optional<std::string>();
-    return catalogue->read_staged_row(row_prefix(entry.staging).append(row_key));
+    return catalogue->read(row_prefix(entry.staging).append(row_key));
 }
 
 KVILT_DECL Result<std::string> Definition::upgrade(Bytes key, Bytes stored) const {
@@ -146,6 +146,7 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
     }
     for (const CatalogueIndex& index : indexes_) index_prefixes_.push_back(row_prefix(index.number, table_marker));
     unrecorded_ = declare(stored.entry, *program_) != stored.entry;
+    may_have_predecessor_ = stored.entry.number != derive_number({.name = stored.entry.name}, "rows");
     opened_generation_ = stored.entry.generation;
     install(stored, std::move(history));
 }
@@ -169,6 +170,38 @@ KVILT_DECL Result<void> Collection::recognize(Bytes stored) const {
 KVILT_DECL Result<std::string> Collection::upgrade(Bytes key, Bytes stored) const {
     KVILT_TRY(recognize(stored));
     return definition().upgrade(key, stored);
+}
+
+KVILT_DECL Result<void> Collection::check_exists() const {
+    const Definition* current = &definition();
+    bool is_stale = !current->fence.holds();
+    if (!is_stale && program_->is_shared) { // one request, whereas reload() needs two
+        KVILT_TRY_ASSIGN(bytes, catalogue_.read(current->fence.key));
+        is_stale = bytes != current->fence.value;
+    }
+    if (is_stale) {
+        KVILT_TRY_ASSIGN(fresh, reload());
+        current = fresh;
+    }
+    if (current->entry.kind == program_->kind && current->entry.key == program_->key) return {};
+    KVILT_ASSERT(current->write_error.has_value());
+    return std::unexpected(*current->write_error);
+}
+
+KVILT_DECL Result<void> Collection::check_exists_in(detail::FunctionRef<Result<Catalogue::Value>(Bytes)> read,
+                                                    bool is_snapshot) const {
+    Result<void> now = check_exists();
+    if (now ? !is_snapshot || !may_have_predecessor_ : now.error() != Errc::not_found) return now;
+    const Definition& current = definition();
+    KVILT_TRY_ASSIGN(bytes, read(current.fence.key));
+    if (bytes == current.fence.value) return {};
+    if (!bytes || current.fence.key == map_catalogue_key) return now;
+    KVILT_TRY_ASSIGN(then, decode_entry(*bytes));
+    if (!then.kind.empty() && then.number == current.entry.number) return {};
+    if (!now || then.kind.empty()) return now;
+    return failure(Errc::incompatible, "use collection",
+                   "in this snapshot, " + then.name +
+                       " is an earlier collection of that name: take the snapshot after opening it");
 }
 
 KVILT_DECL Result<void> Collection::check_index(std::size_t position) const {
@@ -242,6 +275,7 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
     const CatalogueEntry& entry = next.entry;
     if (entry.kind != program_->kind || entry.key != program_->key) // replication may have replaced the entry
         return failure(Errc::incompatible, "write", "it is a " + entry.kind + " with keys of type " + entry.key);
+    next.proves_existence = !program_->is_shared;
     KVILT_TRY_ASSIGN(declared, declare(entry, *program_));
     if (needs_history) {
         KVILT_TRY_ASSIGN(history, SchemaHistory::open(declared, program_));

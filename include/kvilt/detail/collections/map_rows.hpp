@@ -37,7 +37,8 @@ auto scan_stored(const BackendOf<S>& backend, const At& at, Range&& rows) {
 // Returns a cursor over `rows` that strips the map's prefix from keys and upgrades values to the program's type.
 template <class S, class At>
 auto scan_map(const BackendOf<S>& backend, const At& at, const std::shared_ptr<const Collection>& map, Range&& rows) {
-    return RowCursor(UpgradingCursor(collections::scan_stored<S>(backend, at, std::move(rows)), map), map->rows());
+    return RowCursor(UpgradingCursor(collections::scan_stored<S>(backend, at, std::move(rows)), map, backend, at.at()),
+                     map->rows());
 }
 
 // The data source for a Query on a map.

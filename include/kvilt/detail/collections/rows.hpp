@@ -65,6 +65,8 @@ protected:
 
     // ---- reading
 
+    Result<void> check_exists() const { return collections::check_exists(*backend_, *collection_, at_.at()); }
+
     template <class Key>
     Answer<std::optional<Value>> read_value(const std::optional<Key>& key) const {
         if (!key) return std::optional<Value>();
@@ -79,7 +81,9 @@ protected:
             if (!found && found.error() == Errc::siblings) found = true;
             return found;
         } else {
-            return detail::view_value(*backend_, *key, at_.at(), [](Bytes) {});
+            KVILT_TRY_ASSIGN(found, detail::view_value(*backend_, *key, at_.at(), [](Bytes) {}));
+            if (!found) KVILT_TRY(check_exists());
+            return found;
         }
     }
 
@@ -102,6 +106,7 @@ protected:
         KVILT_TRY(detail::read_many(*backend_, wanted, at_.at(), [&](std::size_t n, const Record& record) {
             found.emplace_back(n, record.cell.value);
         }));
+        if (found.size() < wanted.size()) KVILT_TRY(check_exists());
         std::vector<std::optional<Value>> values(count);
         for (const auto& [n, stored] : found) {
             KVILT_TRY_ASSIGN(value, decode_row<Value>(*collection_, wanted[n], stored));
@@ -138,7 +143,9 @@ protected:
                       "kvilt: this store does not support TTLs: add the policy conflict::Expiring. A ring needs "
                       "conflict::ExpiringLastWriteWins, conflict::VectorClock or replication::LeaderFollower.");
         if (!key) return RemainingTtl();
-        return backend_->ttl(*key, at_.at());
+        KVILT_TRY_ASSIGN(left, backend_->ttl(*key, at_.at()));
+        if (!left) KVILT_TRY(check_exists());
+        return left;
     }
 
     // ---- writing

@@ -70,7 +70,7 @@ struct TableSource {
     }
     auto scan_entries(Bytes placed, Range&& range) const {
         if constexpr (std::is_void_v<Index>)
-            return UpgradingCursor(stored_cursor(placed, std::move(range)), collection);
+            return UpgradingCursor(stored_cursor(placed, std::move(range)), collection, *backend, at.at());
         else
             return UpgradingCursor(collections::scan_index<Index, all>(*backend, at.pin(*backend), collection->rows(),
                                                                        placed, std::move(range)),

@@ -19,8 +19,22 @@ concept ScansIndex = requires { typename Cursor::IndexTag; };
 template <class Cursor>
 class UpgradingCursor {
 public:
-    // If `index` is given, the cursor fails when the index at that position is no longer maintained.
-    UpgradingCursor(Cursor cursor, std::shared_ptr<const Collection> collection, std::optional<std::size_t> index = {})
+    // For a cursor that reads the rows of `backend` at `at`. It fails if the collection does not exist there.
+    template <class Backend>
+    UpgradingCursor(Cursor cursor, std::shared_ptr<const Collection> collection, const Backend& backend,
+                    ReadAtOf<Backend> at)
+        : cursor_(std::move(cursor)), collection_(std::move(collection)), index_(), needs_check_(false) {
+        if (collections::surely_exists<Backend>(*collection_, at)) [[likely]]
+            return;
+        if (collection_->program().is_shared && at.snapshot == nullptr)
+            needs_check_ = true;
+        else if (auto exists = collections::check_exists(backend, *collection_, at); !exists)
+            fail(std::move(exists).error());
+    }
+
+    // For a cursor over an index. If `index` is given, the cursor fails when the index at that position is no longer
+    // maintained.
+    UpgradingCursor(Cursor cursor, std::shared_ptr<const Collection> collection, std::optional<std::size_t> index)
         : cursor_(std::move(cursor)), collection_(std::move(collection)), index_(index),
           needs_check_(index.has_value()) {
         static_assert(detail::Cursor<UpgradingCursor>);
@@ -41,11 +55,12 @@ private:
         return found && (collection_->is_plain(cursor_.value()) || upgrade());
     }
 
-    // Checks that the index is still usable. This runs after the first read rather than before it, because an etcd
-    // transaction takes its snapshot only when it first reads.
+    // Checks that the index or collection is still usable. This runs after the first read rather than before it,
+    // because an etcd transaction takes its snapshot only when it first reads.
     [[gnu::noinline]] bool check() {
         if (failed_) return false;
-        if (auto usable = collection_->check_index(*index_); !usable) return fail(std::move(usable).error());
+        if (auto usable = index_ ? collection_->check_index(*index_) : collection_->check_exists(); !usable)
+            return fail(std::move(usable).error());
         needs_check_ = false;
         return true;
     }
@@ -75,7 +90,7 @@ private:
     Cursor cursor_;
     std::shared_ptr<const Collection> collection_;
     std::optional<std::size_t> index_;
-    // Set if the index has not been checked yet or the cursor has failed. Sharing a flag keeps each step to one branch.
+    // Set if check() is still due or the cursor has failed. Sharing a flag keeps each step to one branch.
     bool needs_check_;
     bool is_upgraded_ = false; // whether the current value is in upgraded_
     std::string upgraded_{};

@@ -110,7 +110,8 @@ public:
     // Orders all earlier writes before all later ones, for crashes and for checkpoints: see settle_shards().
     Result<void> settle() const { return calls_.settle(backend_); }
 
-    Result<Value> read_staged_row(Bytes key) const { return calls_.read(backend_, key); }
+    // Returns the stored bytes of an entry or a staged row.
+    Result<Value> read(Bytes key) const { return calls_.read(backend_, key); }
 
 private:
     struct Calls {

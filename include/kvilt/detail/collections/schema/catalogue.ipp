@@ -127,7 +127,8 @@ KVILT_DECL Result<StoredEntry> Catalogue::find_again(const CatalogueEntry& known
         KVILT_TRY_ASSIGN(other, find(name));
         if (is_it(other)) return other;
     }
-    return failure(Errc::not_found, "use collection", "the " + known.kind + " " + known.name + " was dropped");
+    return failure(Errc::not_found, "use collection",
+                   "the " + known.kind + " " + known.name + " was dropped: reopen it if the name is in use again");
 }
 
 KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry next) const {
