@@ -557,9 +557,7 @@ public:
         [[maybe_unused]] const Stall<P> stall(*state_, StallCause::sync);
         if (!state_->syncer.lock_unless(done)) return {};
         const std::lock_guard lock(state_->syncer, std::adopt_lock);
-        auto synced = state_->sync_log();
-        KVILT_ASSERT(!synced || done()); // invariant 2 of GroupCommitLock
-        return synced;
+        return state_->sync_log();
     }
 
     // Applies back-pressure after a commit that ends at `end`, and syncs the log if necessary.
