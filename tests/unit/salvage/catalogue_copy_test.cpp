@@ -128,6 +128,25 @@ TEST_CASE_FIXTURE(Machine, "a damaged catalogue block costs no other rows") {
     check_damage(directory, "table-");
 }
 
+TEST_CASE_FIXTURE(Machine, "staged rows that reappear are not mistaken for a lost collection") {
+    Database db = open();
+    Map<int, OldIssue>::open(db, "drafts").value().put(1, {1, "one"}).value();
+    const auto vote = migration<1>([](const OldIssue& old) { return Issue{old.id, old.title, 1}; });
+    Map<int, Issue>::open(db, "drafts", vote).value();
+    db.close().value();
+    const std::string path = "store/log-000001";
+    const std::string bytes = world.contents(path).value();
+    for (const Frame& frame : salvaging::find_frames(bytes, FileHeader::read(bytes, "log")->identity, 1)) {
+        world.flip(path, frame.position.offset, 1).value();
+        const std::string to = "saved" + std::to_string(++salvages);
+        salvage<DefaultStore>("store", to, {}, {.environment = environment}).value();
+        world.flip(path, frame.position.offset, 1).value();
+        Database saved = open(to);
+        CHECK(Map<int, Issue>::open(saved, "drafts", vote).value().get(1).value().value().votes == 1);
+        CHECK(Texts::open(saved, "new").has_value());
+    }
+}
+
 TEST_CASE_FIXTURE(Machine, "the catalogue copy is not written without a change and does not grow without bound") {
     fill(false);
     const std::string before = world.contents(copy_path).value();

@@ -61,7 +61,7 @@ private:
     bool has_root_ = false;
     bool was_lost_ = false;
     std::map<std::string, std::string> marks_{}; // the id sequences and the replica marker
-    std::set<std::uint64_t> former_numbers_{};   // listed by superseded entries, so their keys are garbage
+    std::set<std::uint64_t> former_numbers_{};   // listed by any version of an entry in the copy
     std::set<std::uint64_t> numbers_{};          // the collections and indexes that have keys
 };
 

@@ -55,7 +55,7 @@ KVILT_DECL Result<void> CatalogueRepair::restore(Bytes copy, std::size_t shard, 
         newest[key] = value;
         if (value.empty() || !key.starts_with(collections::entry_key_prefix)) continue;
         KVILT_TRY_ASSIGN(entry, collections::decode_entry(value));
-        former_numbers_.insert(entry.garbage.begin(), entry.garbage.end());
+        add_numbers(former_numbers_, entry);
         if (entries_.contains(entry.name)) survivors.insert(key);
     }
     // An entry from the lost end of the WAL may describe rows that were lost with it, so the surviving version is the
