@@ -213,7 +213,7 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     constexpr Capabilities shared{Capability::remote, Capability::fences};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
     (collections::add_function<Value, S>(program, functions), ...);
-    if constexpr (sizeof...(Functions) != 0) derive_edited_types(program);
+    if constexpr (sizeof...(Functions) != 0) complete_migrations(program);
     RowWork& work = opening.work;
     work.backend = erased;
     work.store = &backend;

@@ -135,6 +135,11 @@ TEST_CASE("an enumerator keeps its meaning") {
         CHECK(load<Counted>(store).value() == Counted::banned);
         CHECK(load<Role>(store).value() == Role::banned);
     }
+    SUBCASE("removed, and its number reused after a migration") {
+        enum class Shorter : std::uint8_t { guest };
+        CHECK(load<Shorter>(store, renumber));
+        CHECK(advises(load<Replaced>(store, renumber), "which now means `admin`"));
+    }
     SUBCASE("renumbered") {
         for (int run = 0; run < 2; ++run) CHECK(load<Inserted>(store, renumber).value() == Inserted::banned);
         CHECK(advises(load<Role>(store, renumber), "migration<2>"));

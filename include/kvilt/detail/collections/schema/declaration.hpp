@@ -58,6 +58,8 @@ struct Declaration {
     // Set only if the program declares unnumbered conversions (see conversion.hpp), so that other programs do not link
     // the code that handles them.
     Result<void> (*assign_stages)(CatalogueEntry&, const Declaration&) = nullptr;
+    // Likewise, set only if the program declares migrations.
+    Result<void> (*check_migrations)(const CatalogueEntry&, const Declaration&) = nullptr;
 
     // Returns a string that is identical for programs that write the same rows and index entries.
     KVILT_DECL std::string signature() const;

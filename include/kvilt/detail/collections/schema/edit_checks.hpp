@@ -10,24 +10,24 @@
 namespace kvilt::collections {
 
 // Derives the types of the migrations that consist of SchemaEdits. Call it once, when `program` has all its migrations.
-KVILT_DECL void derive_edited_types(Declaration& program);
+KVILT_DECL void complete_migrations(Declaration& program);
 
 // Fails with Errc::incompatible if a field appears to be renamed, an enumerator has changed, or a migration is not the
 // one that was applied. `declared` is `stored` with the program's schema.
-KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
-                                    const Declaration& program);
+[[gnu::cold]] KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
+                                                  const Declaration& program);
 
 // Fails with Errc::incompatible if the program's new rows would collide in a unique index on a field that it lacks.
 // Succeeds if the store takes no writes anyway.
-KVILT_DECL Result<void> check_unique_fields(const Catalogue& catalogue, const CatalogueEntry& declared,
-                                            const Declaration& program);
+[[gnu::cold]] KVILT_DECL Result<void> check_unique_fields(const Catalogue& catalogue, const CatalogueEntry& declared,
+                                                          const Declaration& program);
 
 // Adds the missing notes to an entry that needs no other change, if the store accepts the write. Returns false if the
 // entry has changed since it was read.
-KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored, const Declaration& program);
+[[gnu::cold]] KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored, const Declaration& program);
 
 // Returns the end of the message for a changed key type. It is empty unless a time in the key has changed.
-KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared);
+[[gnu::cold]] KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared);
 
 } // namespace kvilt::collections
 

@@ -30,7 +30,7 @@ inline bool rename_in(std::string& shape, const std::string& path, const std::st
 
 // Such a migration returns whatever the next one takes, and takes that type with the edits undone. The two have the
 // same encoding, so translating a row to the parameter type does all the work.
-KVILT_DECL void derive_edited_types(Declaration& program) {
+inline void derive_edited_types(Declaration& program) {
     std::vector<SchemaEdit> renames; // of later migrations, newest first
     const typed::SchemaWithDefaults* next = &program.type;
     for (std::size_t n = program.conversions.size(); n-- > 0; next = &program.conversions[n].from) {
@@ -296,9 +296,7 @@ inline Result<void> check_migration(const CatalogueEntry& stored, const Conversi
     return {};
 }
 
-KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
-                                    const Declaration& program) {
-    KVILT_ASSERT(declared.schemas.size() >= stored.schemas.size() && declared.stage().first == program.migration);
+inline Result<void> check_migrations(const CatalogueEntry& stored, const Declaration& program) {
     for (const Conversion& migration : program.conversions) {
         for (const SchemaEdit& edit : migration.edits)
             if (!edit.to.empty() &&
@@ -310,6 +308,18 @@ KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const Catalogu
                                    "write a migration function");
         KVILT_TRY(check_migration(stored, migration));
     }
+    return {};
+}
+
+KVILT_DECL void complete_migrations(Declaration& program) {
+    derive_edited_types(program);
+    program.check_migrations = check_migrations;
+}
+
+KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
+                                    const Declaration& program) {
+    KVILT_ASSERT(declared.schemas.size() >= stored.schemas.size() && declared.stage().first == program.migration);
+    if (program.check_migrations != nullptr) KVILT_TRY(program.check_migrations(stored, program));
     for (std::size_t n = 0; n <= program.conversions.size(); ++n) KVILT_TRY(check_type(stored, declared, program, n));
     for (const KeyEnums& key : program.key_enums)
         for (std::size_t n = 0; n < key.enums.size(); ++n)

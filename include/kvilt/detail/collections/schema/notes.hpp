@@ -42,25 +42,26 @@ struct Outline {
     std::vector<Place> places{};
 
     // Fails with Errc::corruption if `shape` is invalid. `enums` must outlive the result.
-    KVILT_DECL static Result<Outline> of(const std::string& shape, const std::vector<typed::EnumType>* enums = nullptr);
+    [[gnu::cold]] KVILT_DECL static Result<Outline> of(const std::string& shape,
+                                                       const std::vector<typed::EnumType>* enums = nullptr);
 
     // Returns the first place with this type, or nullptr.
-    KVILT_DECL Place* find(const typed::SchemaNode* type) noexcept;
+    [[gnu::cold]] KVILT_DECL Place* find(const typed::SchemaNode* type) noexcept;
     // Returns nullptr if the struct has no such field.
-    KVILT_DECL Place* field(const typed::SchemaNode* owner, std::string_view name) noexcept;
+    [[gnu::cold]] KVILT_DECL Place* field(const typed::SchemaNode* owner, std::string_view name) noexcept;
 
     // Sets Place::recorded for the rows of a stage, or for the results of a conversion.
-    KVILT_DECL void recall_enumerators(const CatalogueEntry& entry, Stage stage);
-    KVILT_DECL void recall_enumerators(const Conversion& producer);
+    [[gnu::cold]] KVILT_DECL void recall_enumerators(const CatalogueEntry& entry, Stage stage);
+    [[gnu::cold]] KVILT_DECL void recall_enumerators(const Conversion& producer);
 };
 
 // Returns the enumerators that the notes with this kind, shape and migration have for the enum at `position`.
-KVILT_DECL Enumerators noted_enumerators(const CatalogueEntry& entry, const CatalogueDefault& like,
-                                         std::size_t position);
+[[gnu::cold]] KVILT_DECL Enumerators noted_enumerators(const CatalogueEntry& entry, const CatalogueDefault& like,
+                                                       std::size_t position);
 
 // Returns an empty note for the enums of a key.
-KVILT_DECL CatalogueDefault note_for(const KeyEnums& key);
-KVILT_DECL CatalogueDefault note_for(const Conversion& migration);
+[[gnu::cold]] KVILT_DECL CatalogueDefault note_for(const KeyEnums& key);
+[[gnu::cold]] KVILT_DECL CatalogueDefault note_for(const Conversion& migration);
 
 // A recorded enumerator, and a declared one that has taken its name or its number but not both.
 struct EnumConflict {
@@ -69,20 +70,20 @@ struct EnumConflict {
 };
 
 // Prefers a conflict in which the number has changed.
-KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const typed::EnumType& declared);
+[[gnu::cold]] KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const typed::EnumType& declared);
 
 // Prepares `type` as the target of a translation: its defaults are those that rows of this stage have always had, and
 // enumerators whose numbers have changed are matched by name. The values come from `producer`, if it is not null.
-KVILT_DECL Result<Outline> translation_target(const CatalogueEntry& entry, Stage stage,
-                                              const typed::SchemaWithDefaults& type,
-                                              const Conversion* producer = nullptr);
+[[gnu::cold]] KVILT_DECL Result<Outline> translation_target(const CatalogueEntry& entry, Stage stage,
+                                                            const typed::SchemaWithDefaults& type,
+                                                            const Conversion* producer = nullptr);
 
 // Returns program.type.defaults, with the recorded defaults in place of the program's own.
-KVILT_DECL std::vector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
-                                                                    const Declaration& program);
+[[gnu::cold]] KVILT_DECL std::vector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
+                                                                                  const Declaration& program);
 
 // Appends the notes that `entry` lacks. It must contain the program's schema.
-KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& program);
+[[gnu::cold]] KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& program);
 
 } // namespace kvilt::collections
 

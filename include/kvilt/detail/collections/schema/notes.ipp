@@ -267,6 +267,28 @@ inline void note_enumerators(CatalogueDefault& note, const CatalogueEntry& entry
     }
 }
 
+// A migration may pass the numbers of removed enumerators through, so they stay reserved in the stage that it begins.
+inline void note_removed_enumerators(CatalogueDefault& note, const CatalogueEntry& entry, Outline& own) {
+    const Stage stage = entry.stage();
+    Stage previous{};
+    for (const CatalogueSchema& schema : entry.schemas)
+        if (schema.stage() < stage) previous = std::max(previous, schema.stage());
+    for (const CatalogueDefault& other : entry.defaults)
+        if (is_note_of(entry, other, enumerators_note, stage)) return;
+    own.recall_enumerators(entry, previous);
+    for (std::size_t n = 0; n < own.places.size(); ++n) {
+        const Place& place = own.places[n];
+        if (place.declared == nullptr || find_conflict(place.recorded, *place.declared).recorded != nullptr) continue;
+        typed::EnumType removed;
+        for (const typed::Enumerator& then : place.recorded) {
+            bool is_removed = !place.declared->current_name(then.name).empty();
+            for (const typed::Enumerator& now : place.declared->enumerators) is_removed &= now.number != then.number;
+            if (is_removed) removed.enumerators.push_back(then);
+        }
+        note_enumerators(note, entry, n, removed);
+    }
+}
+
 KVILT_DECL CatalogueDefault note_for(const KeyEnums& key) { return {0, std::string(key_enumerators_note), key.index}; }
 
 KVILT_DECL CatalogueDefault note_for(const Conversion& migration) {
@@ -296,6 +318,7 @@ KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& prog
     CatalogueDefault names{program.migration, std::string(enumerators_note), program.type.text};
     for (std::size_t n = 0; n < own.places.size(); ++n)
         if (own.places[n].declared != nullptr) note_enumerators(names, entry, n, *own.places[n].declared);
+    note_removed_enumerators(names, entry, own);
     add(names);
 
     for (const KeyEnums& key : program.key_enums) {
