@@ -112,9 +112,8 @@ TEST_CASE("a map reads rows of several schema versions as the current struct") {
     auto links = links_of<third::Link>(store).value();
     links.put("c", {1, "https://c", "carl", 3}).value();
 
-    const std::map<std::string, third::Link> expected{{"a", {7, "https://a", std::nullopt, 1}},
-                                                      {"b", {7, "https://b", "bob", -1}},
-                                                      {"c", {1, "https://c", "carl", 3}}};
+    const std::map<std::string, third::Link> expected{
+        {"a", {7, "https://a", "nobody", 1}}, {"b", {7, "https://b", "bob", -1}}, {"c", {1, "https://c", "carl", 3}}};
     std::map<std::string, third::Link> scanned;
     for (const auto& [name, link] : links.scan()) scanned.emplace(name, link);
     CHECK(scanned == expected);
