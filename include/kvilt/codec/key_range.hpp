@@ -33,7 +33,7 @@ bool append_leading_field(std::string& to, const Argument& argument) {
                           "kvilt: the last argument of prefix<Key>() must belong to a string field. "
                           "To match whole fields, use keys_with<Key>().");
             std::string beginning;
-            append_key_prefix<Field>(beginning, argument);
+            typed::append_key_prefix<Field>(beginning, argument);
             append_unterminated(to, beginning);
             return true;
         }

@@ -20,12 +20,12 @@ template <class S>
 Result<void> rename(S& store, std::string_view kind, std::string_view from, std::string_view to) {
     static_cast<void>(CanHoldCollections<S>());
     static_cast<void>(NeedsOneStore<S>());
-    KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
+    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     if constexpr (!CommitsRows<BackendOf<S>>) {
         return failure(Errc::incompatible, "rename",
                        "this store cannot change two keys atomically: copy the " + std::string(kind) + " instead");
     } else {
-        auto&& erased = erase_type(detail::BackendAccess::backend(store));
+        auto&& erased = collections::erase_type(detail::BackendAccess::backend(store));
         return rename_entry(catalogue, erased, kind, from, to);
     }
 }
@@ -41,8 +41,8 @@ Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
     static_assert(Provides<BackendOf<S>, Capability::batches> || Provides<BackendOf<S>, Capability::type_erased> ||
                       !Provides<BackendOf<S>, Capability::ordered_keys, Capability::conditional_writes>,
                   "kvilt: a DualStore cannot drop a map or table, so drop it in both of its stores.");
-    KVILT_TRY_ASSIGN(catalogue, catalogue_of(store));
-    auto&& erased = erase_type(detail::BackendAccess::backend(store));
+    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
+    auto&& erased = collections::erase_type(detail::BackendAccess::backend(store));
     return drop(catalogue, kind, name, {.backend = &erased, .erase = erase_number<>});
 }
 
