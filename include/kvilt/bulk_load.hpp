@@ -190,13 +190,17 @@ public:
     void add(const Batch& batch) {
         add_one([&] { keep_error(batch.check_rows(backend_.get())); });
         add_one([&] {
-            for (const auto& fence : batch.fences()) pairs_.require(*fence);
+            for (const auto& fence : batch.fences()) fences_.require(*fence);
         });
         bool has_deadlines = false;
         batch.for_each([&](const LogRecord& record) { has_deadlines = has_deadlines || !record.stamp().empty(); });
         if (has_deadlines) add_one([&] { begin_deadlines(); });
         batch.for_each([&](const LogRecord& record) {
             add_one([&] {
+                if (batch.completion() != nullptr) {
+                    pairs_.set_completion(batch.completion());
+                    for (const auto& fence : batch.fences()) pairs_.require(*fence);
+                }
                 if (record.kind() == Kind::put)
                     pairs_.add(record.record());
                 else
@@ -227,8 +231,8 @@ public:
     ///     the store.
     /// @retval Errc::exists A table with indexes was not empty, or a primary key or unique index value was added twice.
     /// @retval Errc::conflict The schema or indexes of a map or table changed during the load.
-    /// @retval Errc::incompatible The entries have TTLs but the store does not support them, or a collection has fields
-    ///     or indexes that this program does not know about.
+    /// @retval Errc::incompatible The entries have TTLs but the store does not support them, or a table has an index
+    ///     that this program does not declare and the load cannot maintain.
     /// @retval Errc::locked A collection is being migrated.
     /// @retval Errc::not_found A collection was dropped.
     /// @retval Errc::read_only The store was opened read-only, or an earlier write failed.
@@ -307,10 +311,33 @@ private:
         interrupted_ = true;
         const std::size_t before = pairs_.bytes().size();
         add();
+        if (pairs_.completion() != nullptr) [[unlikely]]
+            complete_row(before);
         if (pairs_.bytes().size() != before) last_at_ = before;
         if (pairs_.bytes().size() >= group_bytes_) [[unlikely]]
             write_group(false);
         interrupted_ = false;
+    }
+
+    // Gives the row at offset `at` the fields and index entries that the program does not declare.
+    [[gnu::cold, gnu::noinline]] void complete_row(std::size_t at) {
+        const Batch row = pairs_.split_off(at);
+        for (const auto& fence : row.fences()) fences_.require(*fence);
+        const auto read = [&](Bytes key, detail::StoredValue& value) {
+            return detail::read_stored(*backend_, key, {}, value);
+        };
+        const auto keep = [&](const Batch& completed, const AllEqual&, Bytes indexed) -> Result<bool> {
+            if (!indexed.empty() && runs_.size() != 1)
+                return failure(Errc::incompatible, "bulk load",
+                               "the table has an index, but a load is not atomic across shards: call drop_index()");
+            if (!indexed.empty()) use_indexed(indexed);
+            completed.for_each([&](const LogRecord& record) {
+                if (record.kind() == Kind::put) pairs_.add(record.record()); // an indexed table must be empty
+            });
+            return true;
+        };
+        keep_error(pairs_.check_entries(backend_.get()));
+        if (!error_) keep_error(row.completion()(row, {read, keep}));
     }
 
     // Writes the buffered entries, or hands them to the worker if it is idle. Unless this is the last group, the final

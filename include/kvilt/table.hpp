@@ -53,8 +53,9 @@ template <class S>
 
 /// Deletes a table with all of its rows and indexes.
 ///
-/// The rows are erased one at a time, so call Table::clear() first on a large table. If the process crashes partway
-/// through, the table stays dropped, and the next call to drop_table() or drop_map() erases the remaining rows.
+/// The rows are erased with a range tombstone, even on a full disk, and their space is reclaimed in the background. If
+/// the process crashes partway through, the table stays dropped, and the next call to drop_table() or drop_map() erases
+/// the remaining rows.
 ///
 /// @return true if the table was dropped; false if there was no table with this name.
 /// @retval Errc::locked The table is still in use. Destroy all handles to it, and any batches that write to it, first.

@@ -53,7 +53,7 @@ namespace kvilt {
 ///   transaction that this thread is running on the store.
 /// - Errc::incompatible: a newer program has migrated the collection, or the write would lose fields or index entries
 ///   that this program does not know about.
-/// - Errc::locked: a migration of the collection is in progress or was interrupted.
+/// - Errc::locked: another process is migrating the collection, or died while doing so.
 /// - Errc::not_found: another process has dropped the collection.
 ///
 /// If a migration function runs when a row is read (see migration()), its errors are returned as well.
@@ -93,9 +93,9 @@ public:
     ///
     ///     Links::open(store, "links", kvilt::migration<1>(rename_url));
     ///
-    /// If a migration fails, open() returns its error and leaves the map unchanged. See
-    /// docs/guides/schema_migrations.md for the full rules, including those for the unnumbered conversion functions of
-    /// kvilt 0.6.0.
+    /// If a migration fails, open() returns its error and leaves the map unchanged. To change several collections in
+    /// one step, call upgrade() instead. See docs/guides/schema_migrations.md for the full rules, including those for
+    /// the unnumbered conversion functions of kvilt 0.6.0.
     ///
     /// @retval Errc::incompatible The name belongs to a table or to a map with a different key type, some rows cannot
     ///     be read as `Value`, or a newer program has migrated the map. Nothing is changed.
@@ -269,8 +269,8 @@ public:
     /// Removes the entries that a query selects: `links.erase(links.query().prefix("k3"))`. Not available on a ring.
     ///
     /// A query without a limit is erased atomically with a range tombstone. The cost does not depend on the number of
-    /// entries, and the space is reclaimed in the background. With a limit, or inside a transaction, the entries are
-    /// erased one at a time.
+    /// entries, and the space is reclaimed in the background. With a limit, the entries are
+    /// erased in batches, and inside a transaction one at a time.
     ///
     /// @retval Errc::invalid_argument The query belongs to a different map, to a snapshot or to a different
     ///     transaction; it has an invalid page token; or it has a limit and the store's shards are unordered.
@@ -625,7 +625,6 @@ public:
 
     /// Adds a put to the batch. A TTL in `options` starts at this call, not when the batch is applied.
     ///
-    /// @retval Errc::incompatible Stored rows may have fields that `Value` lacks, which a batch cannot preserve.
     /// @retval Errc::invalid_argument The key is outside the range of `Key`, or `options.sync` is set.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map) that can occur before the batch is applied: Errc::incompatible,

@@ -95,8 +95,8 @@ public:
     /// Schema changes and the migrations in `functions` work as in Map::open(). A newly declared index is built before
     /// the call returns, and other processes can keep writing while it is built. An existing index that this type does
     /// not declare is still maintained by every write until you call drop_index(). A migration rebuilds the declared
-    /// indexes and drops all others. An index whose computed key has a different version is rebuilt, and so is an
-    /// index that kvilt 0.13 or earlier built on a vector as a whole.
+    /// indexes whose entries it changes, and drops undeclared ones. An index whose computed key has a different version
+    /// is rebuilt, and so is an index that kvilt 0.13 or earlier built on a vector as a whole.
     ///
     /// If a migration fails, or the call returns one of the first five codes below, the table is left unchanged.
     ///
@@ -309,8 +309,8 @@ public:
     /// Removes the rows that a query selects: `readings.erase(readings.query("attic").below(day))`.
     ///
     /// If the table has no indexes and the query has no limit, this writes a range tombstone, and the cost does not
-    /// depend on the number of rows. Otherwise, and inside a transaction, the rows are erased one at a time; a row that
-    /// another thread changes so that it no longer matches the query is kept. Not available on a ring.
+    /// depend on the number of rows. Otherwise the rows are erased in batches, or one at a time inside a transaction; a
+    /// row that another thread changes so that it no longer matches the query is kept. Not available on a ring.
     ///
     /// @retval Errc::invalid_argument The query belongs to a different table, to a snapshot or to a different
     ///     transaction, or it has an invalid page token.
@@ -377,7 +377,7 @@ public:
     /// Drops an index that this program no longer declares, and erases its entries: `orders.drop_index({"status"})`.
     ///
     /// An index that this table type declares is never dropped. Other processes that use the index get
-    /// Errc::incompatible until they reopen the table, which rebuilds the index. The call takes time proportional to
+    /// Errc::incompatible until they reopen the table, which rebuilds the index. The cost does not depend on
     /// the number of rows. If it is interrupted by a crash, the next open() of a table type with indexes erases the
     /// remaining entries.
     ///
@@ -842,7 +842,6 @@ public:
 
     /// Adds a put to the batch. A TTL in `options` starts at this call, not when the batch is applied.
     ///
-    /// @retval Errc::incompatible The stored table has fields or indexes that this program does not know about.
     /// @retval Errc::invalid_argument `options.sync` is set. Pass `sync` to `apply()` instead.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map) that can occur before the batch is applied: Errc::incompatible,
@@ -853,7 +852,6 @@ public:
 
     /// Adds an erase to the batch.
     ///
-    /// @retval Errc::incompatible The stored table has indexes that this program does not know about.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map) that can occur before the batch is applied: Errc::incompatible,
     ///     Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption, Errc::unavailable.

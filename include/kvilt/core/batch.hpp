@@ -6,6 +6,7 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/record.hpp>
+#include <kvilt/detail/core/batch_completion.hpp>
 #include <kvilt/detail/core/fence.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
@@ -70,6 +71,7 @@ public:
         clear_records();
         has_row_key_ = mixes_stores_ = false;
         maps_of_ = nullptr;
+        completion_ = nullptr;
         fences_.clear();
         refusal_.reset();
     }
@@ -140,6 +142,13 @@ public:
     // Moves all deadlines by `us` microseconds: see detail::clock_shift().
     KVILT_DECL void shift_deadlines(std::int64_t us);
 
+    // If a completion is set, the records must not be committed as they are, but only through that function.
+    void set_completion(detail::BatchCompletion complete) noexcept { completion_ = complete; }
+    detail::BatchCompletion completion() const noexcept { return completion_; }
+
+    // Moves the records from byte offset `at` onwards to a new batch, along with the completion and the fences.
+    KVILT_DECL Batch split_off(std::size_t at);
+
     // Records an error from a BatchWriter. Applying the batch fails with the first such error.
     KVILT_DECL void refuse(const Error& error);
 
@@ -190,6 +199,7 @@ private:
     const void* maps_of_ = nullptr; // the store whose collections the batch writes to
     std::vector<std::shared_ptr<const detail::Fence>> fences_{};
     std::shared_ptr<const Error> refusal_{};
+    detail::BatchCompletion completion_ = nullptr;
 };
 
 } // namespace kvilt

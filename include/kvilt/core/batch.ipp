@@ -29,6 +29,17 @@ KVILT_DECL void Batch::shift_deadlines(std::int64_t us) {
     });
 }
 
+KVILT_DECL Batch Batch::split_off(std::size_t at) {
+    Batch tail;
+    tail.fences_.swap(fences_);
+    std::swap(tail.completion_, completion_);
+    while (at + tail.bytes_.size() < bytes_.size())
+        tail.add(reinterpret_cast<const LogRecord*>(bytes_.data() + at + tail.bytes_.size())->record());
+    bytes_.resize(at);
+    count_ -= tail.count_;
+    return tail;
+}
+
 KVILT_DECL void Batch::refuse(const Error& error) {
     if (refusal_ == nullptr) refusal_ = std::make_shared<const Error>(error);
 }

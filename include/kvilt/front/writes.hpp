@@ -303,6 +303,9 @@ private:
         } else {
             KVILT_TRY(batch.check_rows(detail::identity_of(backend())));
         }
+        if constexpr (std::derived_from<AnyBatch, Batch>)
+            if (batch.completion() != nullptr) [[unlikely]]
+                return detail::commit_completed(backend(), batch, options);
         return backend().commit(batch, Always(), options);
     }
 };

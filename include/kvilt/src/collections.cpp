@@ -12,6 +12,7 @@
 #include <kvilt/detail/collections/schema/catalogue_copy.ipp>
 #include <kvilt/detail/collections/schema/catalogue_entry.ipp>
 #include <kvilt/detail/collections/schema/collections_in_use.ipp>
+#include <kvilt/detail/collections/schema/complete_batch.ipp>
 #include <kvilt/detail/collections/schema/declaration.ipp>
 #include <kvilt/detail/collections/schema/edit_checks.ipp>
 #include <kvilt/detail/collections/schema/notes.ipp>
@@ -27,6 +28,7 @@ template std::vector<IndexEntry> only_entry<>(IndexEntry&&);
 template void sort_entries<>(std::vector<IndexEntry>&);
 template struct EntryChanges<>;
 
+template Result<void> complete_batch<>(const Batch&, const detail::BatchTarget&);
 template Result<void> run_upgrade<>(const Catalogue&, std::span<Opener>);
 template Result<void> move_staged_rows<>(const RowWork&, const Definition&, bool);
 template Result<void> erase_number<>(const RowWork&, std::uint64_t);

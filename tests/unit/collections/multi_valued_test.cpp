@@ -231,8 +231,15 @@ TEST_CASE("a computed index is rebuilt when its version changes and only then") 
     CHECK(rolled_back.verify().value() == 3);
 }
 
-TEST_CASE("a program that lacks the function of a computed index can read but not write") {
+TEST_CASE("a program that lacks the function of a computed index disables it unless it is unique or in use") {
+    using ByLength = Posts<kvilt::Index<title_length>>;
     InMemory store;
+    auto newer = std::optional(ByLength::open(store, "lengths").value());
+    CHECK(error_of(Posts<>::open(store, "lengths")->put({1})) == Errc::incompatible);
+    newer.reset();
+    CHECK(Posts<>::open(store, "lengths")->put({1}).has_value());
+    CHECK(ByLength::open(store, "lengths")->verify().value() == 1);
+
     FirstFolded::open(store, "posts").value().put({.id = 1, .title = "Ann"}).value();
     auto plain = Posts<>::open(store, "posts").value();
     CHECK(plain.get(1).value()->title == "Ann");

@@ -206,9 +206,38 @@ TEST_CASE("an older program preserves unknown fields and indexes") {
     CHECK(newer.verify().value() == 5);
     Batch batch;
     batch.in(older).put({1, "batch"});
-    CHECK(store.apply(batch).error() == Errc::incompatible);
+    batch.in(older).put({1, "twice", 7});
+    batch.in(older).erase(2);
+    batch.in(older).put({2, "anew"});
+    SUBCASE("a batch") { store.apply(batch).value(); }
+    SUBCASE("a batch in a transaction") {
+        transact(store, [&](auto& t) { return t.apply(batch); }).value();
+    }
+    CHECK(newer.by<&NotedUser::note, &NotedUser::cents>("call back", 7).first().value()->name == "twice");
+    CHECK(newer.get(2).value()->note.empty());
+    CHECK(newer.verify().value() == 5);
     older.clear().value();
     CHECK(stored_rows(store).empty());
+}
+
+TEST_CASE("a bulk load preserves unknown fields and fills unknown indexes") {
+    using Indexed = Users<User, Index<&User::name>>;
+    MemoryWorld world;
+    auto store = SharedTree::open("store", {}, world.environment()).value();
+    Users<NotedUser>::open(store, "noted").value().put({1, "ann", 5, "call back"}).value();
+    const auto indexed = Indexed::open(store, "indexed").value();
+    BulkLoad load(store);
+    for (const char* name : {"noted", "indexed"}) {
+        const auto older = Users<User>::open(store, name).value();
+        Batch batch;
+        batch.in(older).put({1, "bob"});
+        load.add(batch);
+        load.in(older).put({2, "eve"});
+    }
+    load.commit().value();
+    const NotedUser first = Users<NotedUser>::open(store, "noted").value().get(1).value().value();
+    CHECK(first.name + ", " + first.note == "bob, call back");
+    CHECK(indexed.verify().value() == 2);
 }
 
 TEST_CASE("an index on fields of any built-in type is maintained by a program that does not declare it") {

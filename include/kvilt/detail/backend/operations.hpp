@@ -201,6 +201,24 @@ Result<void> add_put(B& backend, Batch& batch, Bytes key, Bytes value, const typ
     return {};
 }
 
+// Commits a batch that has a BatchCompletion.
+template <class B>
+[[gnu::cold, gnu::noinline]] Result<void> commit_completed([[maybe_unused]] B& backend,
+                                                           [[maybe_unused]] const Batch& batch,
+                                                           [[maybe_unused]] const WriteOptions& options) {
+    if constexpr (Provides<B, Capability::conditional_batches>) {
+        const auto read = [&](Bytes key, StoredValue& value) { return detail::read_stored(backend, key, {}, value); };
+        const auto commit = [&](const Batch& completed, const AllEqual& unchanged, Bytes) {
+            return backend.commit(completed, unchanged, options);
+        };
+        return batch.completion()(batch, {read, commit});
+    } else {
+        return failure(Errc::incompatible, "apply batch",
+                       "a collection has fields that this program does not declare, and this store's batches cannot "
+                       "preserve them: use put(), or drop those fields with a migration");
+    }
+}
+
 // Converts erase options to put options, for a backend that handles both operations in one function.
 template <class PutOptions, class Options>
 decltype(auto) as_put_options(const Options& options) {

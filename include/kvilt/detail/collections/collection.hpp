@@ -231,9 +231,10 @@ public:
         }
     }
 
-    // Returns the definition to use for a write that is added to a batch. Unlike other writes, such a write cannot read
-    // the row that it replaces.
-    KVILT_DECL Result<const Definition*> for_batch(Batch& batch, Kind kind) const;
+    // Returns the definition to use for a write that is added to a batch. If the write depends on the row that it
+    // replaces, sets the batch's completion to `complete_rows`.
+    KVILT_DECL Result<const Definition*> for_batch(Batch& batch, Kind kind,
+                                                   detail::BatchCompletion complete_rows) const;
 
     // Rereads the catalogue entry. Fails with Errc::not_found if the collection was dropped.
     [[gnu::cold]] KVILT_DECL Result<const Definition*> reload() const;
@@ -243,8 +244,13 @@ public:
 private:
     KVILT_DECL Result<void> check_index(const CatalogueEntry& entry, std::size_t position) const;
 
-    // Makes the change to the entry that open() could not make in a full or read-only store. Returns whether to reload.
+    // Makes the changes to the entry that open() could not make in a full or read-only store, or that only a writer
+    // needs. Returns whether to reload.
     KVILT_DECL Result<bool> finish_open(const Definition& current) const;
+
+    // Whether `index` needs code that the program lacks, and may be disabled so that the program can write. The next
+    // program that declares it rebuilds it. That could fail for a unique index, and would disrupt other processes.
+    KVILT_DECL bool may_disable(const CatalogueIndex& index) const;
 
     // Fills in `next`, and returns an error if the program may not write. Keeps the previous history if the program
     // cannot read all rows.

@@ -210,13 +210,11 @@ KVILT_DECL Result<void> Collection::check_index(std::size_t position) const {
     return check_index(definition().entry, position);
 }
 
-KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, Kind kind) const {
+KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, Kind kind,
+                                                           detail::BatchCompletion complete_rows) const {
     return write([&](const Definition& current) -> Result<const Definition*> {
         if (!current.unknown_indexes.empty() || (kind == Kind::put && current.has_unknown_fields))
-            return failure(Errc::incompatible, "add to batch",
-                           current.entry.name +
-                               " has fields or indexes that this program does not declare, and a batch cannot preserve "
-                               "them: use put() or transact(), or drop those fields or indexes");
+            batch.set_completion(complete_rows);
         batch.require(current.fence);
         return &current;
     });
@@ -245,15 +243,29 @@ KVILT_DECL Result<const Definition*> Collection::writable() const {
     }
 }
 
+KVILT_DECL bool Collection::may_disable(const CatalogueIndex& index) const {
+    for (const CatalogueIndex& own : indexes_)
+        if (own.is_like(index)) return false;
+    return !program_->is_shared && program_->maintains_indexes && !index.unique &&
+           index.state == IndexState::readable && (index.members.contains('@') || index.members.contains("user("));
+}
+
 // In a local store, an upgrade with another signature cannot be running while this handle exists.
 KVILT_DECL Result<bool> Collection::finish_open(const Definition& current) const {
     CatalogueEntry entry = current.entry;
     if (is_draft_ || entry.kind != program_->kind || entry.key != program_->key) return false;
     if (!program_->is_shared && entry.upgrader != program_->signature()) entry.cancel_upgrade();
-    if (unrecorded_ && entry.upgrader.empty()) {
-        auto declared = declare(entry, *program_);
-        if (!declared || declared->stage() != entry.stage() || !SchemaHistory::open(*declared, program_)) return false;
-        entry = std::move(*declared);
+    auto declared = declare(entry, *program_);
+    if (!entry.upgrader.empty() || !declared || declared->stage() != entry.stage() ||
+        (!unrecorded_ && *declared != entry) || !SchemaHistory::open(*declared, program_))
+        return false;
+    entry = std::move(*declared);
+    Result<CollectionUse> alone;
+    for (CatalogueIndex& index : entry.indexes) {
+        if (!may_disable(index)) continue;
+        alone = catalogue_.in_use()->add(entry.number, program_->signature(), true);
+        if (!alone) return false;
+        index.state = IndexState::disabled;
     }
     if (entry == current.entry) return false;
     KVILT_TRY_ASSIGN(is_replica, catalogue_.is_replica());
@@ -294,6 +306,10 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
         if (index.state == IndexState::disabled || std::any_of(indexes_.begin(), indexes_.end(), is_it)) continue;
         if (!program_->maintains_indexes)
             return failure(Errc::incompatible, "write", "it has indexes, which this kind of store cannot maintain");
+        if (may_disable(index)) // see finish_open()
+            return failure(Errc::incompatible, "write",
+                           "it has the index " + index.members +
+                               ", which this program cannot maintain: declare it, or destroy the handles that use it");
         KVILT_TRY_ASSIGN(members, typed::SchemaTree::parse(index.members));
         if (members.root().type->parts.empty()) return damaged_catalogue();
         next.unknown_indexes.push_back({index, row_prefix(index.number, table_marker),

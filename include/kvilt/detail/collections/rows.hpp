@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/change_value.hpp>
+#include <kvilt/detail/collections/schema/complete_batch.hpp>
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
 #include <kvilt/detail/collections/siblings.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
@@ -217,7 +218,7 @@ protected:
                       "kvilt: this store does not support multi-key batches: write the keys one by one.");
         return detail::refuse_on_error(batch, [&]() -> Result<void> {
             KVILT_TRY(check());
-            KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, kind));
+            KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, kind, complete_batch<>));
             return add(*current);
         }());
     }

@@ -1,0 +1,16 @@
+// Applies a batch to collections that have fields or indexes which the program does not declare.
+#pragma once
+
+#include <kvilt/core/batch.hpp>
+
+namespace kvilt::collections {
+
+// Implements detail::BatchCompletion. rewrite_rows.hpp explains why this is a template.
+template <class = void>
+Result<void> complete_batch(const Batch& batch, const detail::BatchTarget& target);
+
+} // namespace kvilt::collections
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/collections/schema/complete_batch.ipp>
+#endif
