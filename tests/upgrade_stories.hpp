@@ -358,7 +358,7 @@ private:
         }
         const std::uint32_t before = migration_;
         const bool was_wide = is_wide_;
-        follow_catalogue();
+        follow_catalogue(slot); // the other process may be inside a migration function
         if (program) {
             if (migration_ != migration_of(version)) fail("an open() has succeeded with another migration");
             ++totals_.opens;
@@ -384,10 +384,12 @@ private:
     }
     bool is_outdated(int version) const { return migration_of(version) < migration_ || (version < 3 && is_wide_); }
 
-    kvilt::collections::Catalogue catalogue() { return kvilt::collections::catalogue_of(store(0)).value(); }
+    kvilt::collections::Catalogue catalogue(std::size_t slot = 0) {
+        return kvilt::collections::catalogue_of(store(slot)).value();
+    }
 
-    void follow_catalogue() {
-        const auto entry = catalogue().find("users").value().entry;
+    void follow_catalogue(std::size_t slot = 0) {
+        const auto entry = catalogue(slot).find("users").value().entry;
         const std::uint32_t now = entry.stage().first;
         for (auto& [id, fields] : model_) {
             if (migration_ == 0 && now != 0) fields.cents *= 100;
