@@ -106,6 +106,7 @@ TEST_CASE("a query prefers the index on exactly its fields") {
     const hostile::Label album;
     tracks.put({hostile::Color::red, "a", album, {4, 5}}).value();
     tracks.put({hostile::Color::green, "b", album, {}}).value();
+    CHECK(tracks.erase(tracks.by<&Track::album>(album), {.sync = true}).error() == Errc::invalid_option); // no WAL
     CHECK(tracks.by<&Track::album>(album).count().value() == 2);
     CHECK(tracks.by<&Track::album>(album, 4).count().value() == 1);
     CHECK(tracks.by(kvilt::Index<&Track::album>(), album).from(hostile::Color::green).first().value()->file == "b");

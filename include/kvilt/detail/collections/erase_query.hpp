@@ -15,17 +15,6 @@
 
 namespace kvilt::collections {
 
-// Calls erase(options), which makes several commits, and syncs once at the end instead of after each commit.
-template <class Backend, class Erase>
-Result<void> sync_once(Backend& backend, const WriteOptions& options, Erase erase) {
-    if constexpr (Provides<Backend, Capability::syncs>) {
-        KVILT_TRY(erase(WriteOptions()));
-        return options.sync ? backend.sync() : Result<void>();
-    } else {
-        return erase(options);
-    }
-}
-
 // Erases the rows that a query selects. This class is a friend of Query. `S` is the store type.
 template <class S>
 class QueryEraser {
@@ -37,14 +26,13 @@ public:
     // Erases from a map.
     template <class Query>
     Result<void> erase(const Query& query, const WriteOptions& options) const {
-        const auto erase_some = [&](const Definition& current, const Range&, const std::vector<std::string>& keys,
-                                    const WriteOptions& each) {
+        const auto erase_some = [&](const Definition& current, const Range&, const std::vector<std::string>& keys) {
             const auto add = [](Bytes key, const detail::StoredValue&, Batch& batch) {
                 batch.add({.key = key, .cell = {.kind = Kind::tombstone}});
                 return Result<void>();
             };
             return collections::change_rows(backend_, current, keys, add, [&](const std::string& key) {
-                return erase_value(backend_, current, key, each);
+                return collections::erase_value(backend_, current, key, WriteOptions());
             });
         };
         const auto row_key = [](Bytes key, Bytes) { return Result<std::string>(key); };
@@ -56,7 +44,7 @@ public:
     Result<void> erase(const Query& query, const WriteOptions& options, const IndexSet& indexes, KeyOf key_of) const {
         using Row = typename IndexSet::RowType;
         const auto erase_some = [&](const Definition& current, const Range& selected,
-                                    const std::vector<std::string>& keys, const WriteOptions& each) {
+                                    const std::vector<std::string>& keys) {
             const auto add = [&](Bytes key, const detail::StoredValue& row, Batch& batch) {
                 return indexes.add_erase(batch, current, selected, key, row.value);
             };
@@ -66,7 +54,7 @@ public:
                     if (erases) row.reset();
                     return erases;
                 };
-                KVILT_TRY(indexes.change_row(backend_, current, key, each, true, erase));
+                KVILT_TRY(indexes.change_row(backend_, current, key, WriteOptions(), true, erase));
                 return {};
             });
         };
@@ -78,7 +66,7 @@ public:
     }
 
 private:
-    // Writes a single range tombstone if possible. Otherwise calls erase_some(definition, selected, keys, options) with
+    // Writes a single range tombstone if possible. Otherwise calls erase_some(definition, selected, keys) with
     // chunks of the keys that row_key(key, value) returns for the query's entries.
     template <bool indexed, class Query, class RowKeyOf, class EraseSome>
     Result<void> erase_selected(const Query& query, const WriteOptions& options, RowKeyOf row_key,
@@ -93,6 +81,9 @@ private:
             query.source_.collection->rows() != collection_.rows() || !is_declared(query.first_))
             return failure(Errc::invalid_argument, "erase", "the query belongs to another map or table");
         if (selected.empty()) return {};
+        // The caller syncs once, after all commits. A store that cannot sync must say so before the first one.
+        if constexpr (!Provides<Backend, Capability::syncs>)
+            if (options.sync) KVILT_TRY(detail::sync_unwritten(backend_, collection_.rows()));
         if constexpr (!indexed) {
             KVILT_TRY_ASSIGN(erased, collection_.write([&](const Definition& current) -> Result<bool> {
                 if (query.rows_max_ != query.no_limit || !current.unknown_indexes.empty()) return false;
@@ -105,11 +96,9 @@ private:
             return failure(Errc::invalid_argument, "erase",
                            "the shards of this store are unordered, so the query cannot have a limit");
         else
-            return sync_once(backend_, options, [&](const WriteOptions& each) {
-                return visit(query, selected, row_key, [&](const std::vector<std::string>& keys) {
-                    return collection_.write(
-                        [&](const Definition& current) { return erase_some(current, selected, keys, each); });
-                });
+            return visit(query, selected, row_key, [&](const std::vector<std::string>& keys) {
+                return collection_.write(
+                    [&](const Definition& current) { return erase_some(current, selected, keys); });
             });
     }
 
@@ -125,9 +114,10 @@ private:
     Result<void> erase_range(const Query& query, const Range& selected, const detail::Fence& fence,
                              const WriteOptions& options) const {
         if constexpr (decltype(query.source_)::in_all_shards)
-            return erase_rows<S>(backend_, selected, fence, options);
+            return collections::erase_rows<S>(backend_, selected, fence, options);
         else
-            return erase_range_of_shard(backend_, shard_index(backend_, query.placed_key()), selected, fence, options);
+            return collections::erase_range_of_shard(backend_, collections::shard_index(backend_, query.placed_key()),
+                                                     selected, fence, options);
     }
 
     // Calls visit(row keys) for each chunk of entries. The cursor is closed before the call, because an open cursor
