@@ -62,6 +62,42 @@ inline std::unexpected<Error> refuse_edit(std::string why) {
     return failure(Errc::incompatible, "open", std::move(why));
 }
 
+// `cure` says how to renumber the stored values, and is empty if that is impossible.
+inline Result<void> check_enum(const std::string& where, const Enumerators& recorded, const typed::EnumType& type,
+                               const std::string& cure) {
+    const auto [then, now] = find_conflict(recorded, type);
+    if (then == nullptr) return {};
+    const std::string number = std::to_string(static_cast<std::int64_t>(then->number));
+    const std::string declare = "add template <> inline constexpr std::string_view kvilt::";
+    std::string why = "in " + where + ", the enumerator `" + then->name + "` is stored as " + number;
+    if (then->number == now->number)
+        why += ", which now means `" + now->name + "`: if it was only renamed, " + declare + "renamed_enumerators<" +
+               type.name + "> = \"" + then->name + '=' + now->name + "\"; otherwise give `" + now->name +
+               "` an unused number";
+    else
+        why += ", but is now " + std::to_string(static_cast<std::int64_t>(now->number)) + ": declare it as `" +
+               now->name + " = " + number + "` and give new enumerators unused numbers" +
+               (cure.empty() ? cure : ", or " + cure);
+    return refuse_edit(why + "; if `" + then->name + "` was never stored, " + declare + "unstored_enumerators<" +
+                       type.name + "> = \"" + then->name + "\";");
+}
+
+// Returns how much a new field looks like `gone`, which was a field of `owner`. 0 means not at all.
+inline int likeness(const typed::SchemaPart& gone, const typed::SchemaNode* owner, const Place& added) {
+    const std::string old(gone.text);
+    const std::string_view now = added.part.text;
+    const bool has_moved =
+        added.part.name == gone.name || field_paths(old).contains('.' + std::string(added.part.name));
+    if (added.owner != owner) return has_moved;
+    if (old == now) return 3;
+    if (fit_of(old, now) != Fit::unreadable) return 2;
+    const auto is_quantity = [](const typed::SchemaPart& part) {
+        using Kind = typed::SchemaNode::Kind;
+        return part.type->kind >= Kind::integer && part.type->kind <= Kind::time;
+    };
+    return has_moved || fit_of(now, old) != Fit::unreadable || (is_quantity(gone) && is_quantity(added.part));
+}
+
 // Compares one type that the program reads with the values that reach it. The type is the row type, or the parameter
 // type of a conversion.
 class EditChecker {
@@ -127,26 +163,6 @@ public:
         return {};
     }
 
-    // `cure` says how to renumber the stored values, and is empty if that is impossible.
-    static Result<void> check_enum(const std::string& where, const Enumerators& recorded, const typed::EnumType& type,
-                                   const std::string& cure) {
-        const auto [then, now] = find_conflict(recorded, type);
-        if (then == nullptr) return {};
-        const std::string number = std::to_string(static_cast<std::int64_t>(then->number));
-        const std::string declare = "add template <> inline constexpr std::string_view kvilt::";
-        std::string why = "in " + where + ", the enumerator `" + then->name + "` is stored as " + number;
-        if (then->number == now->number)
-            why += ", which now means `" + now->name + "`: if it was only renamed, " + declare +
-                   "renamed_enumerators<" + type.name + "> = \"" + then->name + '=' + now->name +
-                   "\"; otherwise give `" + now->name + "` an unused number";
-        else
-            why += ", but is now " + std::to_string(static_cast<std::int64_t>(now->number)) + ": declare it as `" +
-                   now->name + " = " + number + "` and give new enumerators unused numbers" +
-                   (cure.empty() ? cure : ", or " + cure);
-        return refuse_edit(why + "; if `" + then->name + "` was never stored, " + declare + "unstored_enumerators<" +
-                           type.name + "> = \"" + then->name + "\";");
-    }
-
 private:
     // Whether a migration that these values have yet to pass drops `path`, or renumbers them if `path` is empty.
     bool has_later_edit(const std::string& path) const {
@@ -162,22 +178,6 @@ private:
         for (const auto& [from, to] : typed::SchemaResolver::match(*older, type_.tree))
             for (const typed::SchemaPart& part : from->parts)
                 if (const Place* const field = type_.field(to, part.name)) known_.insert(field->path);
-    }
-
-    // Returns how much a new field looks like `gone`, which was a field of `owner`. 0 means not at all.
-    static int likeness(const typed::SchemaPart& gone, const typed::SchemaNode* owner, const Place& added) {
-        const std::string old(gone.text);
-        const std::string_view now = added.part.text;
-        const bool has_moved =
-            added.part.name == gone.name || field_paths(old).contains('.' + std::string(added.part.name));
-        if (added.owner != owner) return has_moved;
-        if (old == now) return 3;
-        if (fit_of(old, now) != Fit::unreadable) return 2;
-        const auto is_quantity = [](const typed::SchemaPart& part) {
-            using Kind = typed::SchemaNode::Kind;
-            return part.type->kind >= Kind::integer && part.type->kind <= Kind::time;
-        };
-        return has_moved || fit_of(now, old) != Fit::unreadable || (is_quantity(gone) && is_quantity(added.part));
     }
 
     const Place* successor_of(const typed::SchemaPart& gone, const typed::SchemaNode* owner) const {
@@ -323,9 +323,9 @@ KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const Catalogu
     for (std::size_t n = 0; n <= program.conversions.size(); ++n) KVILT_TRY(check_type(stored, declared, program, n));
     for (const KeyEnums& key : program.key_enums)
         for (std::size_t n = 0; n < key.enums.size(); ++n)
-            KVILT_TRY(EditChecker::check_enum(key.index.empty() ? "the key" : "the index " + key.index,
-                                              noted_enumerators(stored, note_for(key), n), key.enums[n],
-                                              key.index.empty() ? "" : "raise the version of its computed key"));
+            KVILT_TRY(check_enum(key.index.empty() ? "the key" : "the index " + key.index,
+                                 noted_enumerators(stored, note_for(key), n), key.enums[n],
+                                 key.index.empty() ? "" : "raise the version of its computed key"));
     return {};
 }
 
