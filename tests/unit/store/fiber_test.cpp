@@ -1,6 +1,7 @@
 // Checks callbacks that yield to other fibers or resume on another thread.
 #include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/database.hpp>
+#include <kvilt/detail/core/reentrant_mutex.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/transaction.hpp>
 
@@ -112,4 +113,13 @@ TEST_CASE("pins that always overlap on one thread do not stop reclamation") {
     pins.pop_front();
     epochs.collect();
     CHECK(epochs.waiting() == 0);
+}
+
+TEST_CASE("the lock that is held during a migration can be released by another thread") {
+    detail::ReentrantMutex mutex;
+    std::thread([&] { mutex.lock(), mutex.lock(); }).join();
+    std::thread waiter([&] { const std::lock_guard lock(mutex); });
+    mutex.unlock();
+    mutex.unlock();
+    waiter.join();
 }

@@ -5,6 +5,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/collections/schema/catalogue_copy.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
+#include <kvilt/detail/core/reentrant_mutex.hpp>
 
 #include <atomic>
 #include <cstdint>
@@ -47,7 +48,7 @@ public:
 
     // Held by the thread that upgrades a collection of a local store, or cleans up after an upgrade. It is recursive
     // because an event hook or a conversion function may open the collection too.
-    KVILT_DECL std::recursive_mutex& upgrade_mutex(std::uint64_t number);
+    KVILT_DECL detail::ReentrantMutex& upgrade_mutex(std::uint64_t number);
 
     // Stands in for compare-and-set, which a ring lacks. This works because all of a ring's nodes are in one process.
     auto& ring_mutex() noexcept { return ring_mutex_; }
@@ -62,7 +63,7 @@ private:
     struct State {
         std::atomic<std::uint64_t> generation{0};
         std::vector<std::weak_ptr<const Use>> uses{};
-        std::recursive_mutex upgrading{};
+        detail::ReentrantMutex upgrading{};
     };
 
     std::mutex mutex_{};

@@ -39,7 +39,7 @@ KVILT_DECL Result<std::shared_ptr<const void>> CollectionsInUse::add(std::uint64
     return added;
 }
 
-KVILT_DECL std::recursive_mutex& CollectionsInUse::upgrade_mutex(std::uint64_t number) {
+KVILT_DECL detail::ReentrantMutex& CollectionsInUse::upgrade_mutex(std::uint64_t number) {
     const std::lock_guard lock(mutex_);
     return collections_[number].upgrading;
 }

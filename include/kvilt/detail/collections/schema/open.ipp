@@ -447,7 +447,7 @@ private:
     bool migrates_ = false;
     bool joins_ = false; // another process has begun the same upgrade
 
-    std::unique_lock<std::recursive_mutex> lock_{};
+    std::unique_lock<detail::ReentrantMutex> lock_{};
     std::uint64_t locked_number_ = 0;
     CollectionUse use_{};
     CollectionUse exclusive_{};
