@@ -11,7 +11,7 @@ inline constexpr Text name_characters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLM
 // Each shared library may have its own copy of these variables. Add one only if that is harmless.
 inline constexpr std::pair<Text, Text> duplicable_variables[] = {
     // These find, or point to, the state that the whole process shares.
-    {"detail/core/process.hpp", "found first state process beacon stays_loaded"},
+    {"detail/core/process/process.hpp", "found first state process beacon stays_loaded"},
     {"detail/env/posix_lock.hpp", "instance"},
     // Fork handlers, of which any number may run.
     {"detail/env/fork_counter.hpp", "process registered"},
@@ -26,7 +26,7 @@ inline constexpr std::pair<Text, Text> duplicable_variables[] = {
     {"detail/remote/redis/tls.hpp", "made"},
     {"env/posix.hpp", "system"},
     // Hints and caches.
-    {"detail/core/per_thread.hpp", "own key"},
+    {"detail/core/process/per_thread.hpp", "own key"},
     {"detail/engine/write/backoff_mutex.hpp", "previous_commit_"},
     {"detail/memtable/hash_index.hpp", "filtered_lookups_left"},
     {"testing/memory_world/memory_image.hpp", "spare"},
@@ -84,8 +84,8 @@ inline constexpr Text unfiltered_functions =
 
 // Functions that are safe only with the precautions that these files take.
 inline constexpr std::pair<Text, Text> confined_functions[] = {
-    {"detail/core/per_thread.hpp", "pthread_key_create pthread_setspecific"},
-    {"detail/core/process.hpp", "dladdr dlerror dlopen"},
+    {"detail/core/process/per_thread.hpp", "pthread_key_create pthread_setspecific"},
+    {"detail/core/process/process.hpp", "dladdr dlerror dlopen"},
     {"detail/env/fork_counter.hpp", "pthread_atfork"},
     {"detail/env/posix_lock.ipp", "pthread_atfork"},
     {"detail/env/posix_mapping.ipp", "mincore"},

@@ -4,7 +4,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/per_thread.hpp>
+#include <kvilt/detail/core/process/per_thread.hpp>
 #include <kvilt/table/compression.hpp>
 
 #include <new>

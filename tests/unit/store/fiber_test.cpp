@@ -1,7 +1,7 @@
 // Checks callbacks that yield to other fibers or resume on another thread.
 #include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/database.hpp>
-#include <kvilt/detail/core/reentrant_mutex.hpp>
+#include <kvilt/detail/core/process/reentrant_mutex.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/transaction.hpp>
 

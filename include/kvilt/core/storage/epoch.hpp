@@ -27,7 +27,7 @@
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/platform.hpp>
-#include <kvilt/detail/core/thread_number.hpp>
+#include <kvilt/detail/core/process/thread_number.hpp>
 
 #include <algorithm>
 #include <array>

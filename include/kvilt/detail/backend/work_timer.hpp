@@ -2,7 +2,7 @@
 // docs/decisions/0051-a-starving-transaction-holds-back-writers.md
 #pragma once
 
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 
 #include <algorithm>
 #include <atomic>

@@ -1,8 +1,8 @@
 // Support for the .on_event option of monitored stores: see <kvilt/monitoring.hpp>.
 #pragma once
 
-#include <kvilt/detail/core/call_scope.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/process/call_scope.hpp>
 
 #include <memory>
 #include <type_traits>

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/core/call_scope.hpp>
+#include <kvilt/detail/core/process/call_scope.hpp>
 
 namespace kvilt::detail {
 

@@ -17,7 +17,7 @@
 
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/core/spin_lock.hpp>
+#include <kvilt/detail/core/process/spin_lock.hpp>
 #include <kvilt/detail/env/fork_counter.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 

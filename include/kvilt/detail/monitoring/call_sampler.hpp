@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/histogram.hpp>
-#include <kvilt/detail/core/thread_number.hpp>
+#include <kvilt/detail/core/process/thread_number.hpp>
 #include <kvilt/monitoring/event.hpp>
 
 #include <algorithm>

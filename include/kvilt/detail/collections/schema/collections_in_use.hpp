@@ -5,7 +5,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/collections/schema/catalogue_copy.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
-#include <kvilt/detail/core/reentrant_mutex.hpp>
+#include <kvilt/detail/core/process/reentrant_mutex.hpp>
 
 #include <atomic>
 #include <cstdint>

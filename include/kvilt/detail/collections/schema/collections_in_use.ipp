@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/core/erase.hpp>
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 
 namespace kvilt::collections {
 

@@ -3,9 +3,9 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/core/call_scope.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/process/call_scope.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/state.hpp>
 #include <kvilt/detail/monitoring/call_sampler.hpp>

@@ -5,7 +5,7 @@
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/core/platform.hpp>
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 
 #include <algorithm>

@@ -6,7 +6,7 @@
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 
 #include <array>
 #include <cerrno>

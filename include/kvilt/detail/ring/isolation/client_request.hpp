@@ -2,7 +2,7 @@
 // docs/decisions/0075-requests-finish-at-their-quorum.md
 #pragma once
 
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 #include <kvilt/detail/ring/isolation/mailbox.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
 

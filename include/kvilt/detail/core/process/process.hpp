@@ -15,7 +15,7 @@
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>
-#include <kvilt/detail/core/spin_lock.hpp>
+#include <kvilt/detail/core/process/spin_lock.hpp>
 #include <kvilt/version.hpp>
 
 #include <atomic>
@@ -135,5 +135,5 @@ inline Process& Process::current() noexcept { return *ThisModule::first_beacon()
 } // namespace kvilt::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/detail/core/process.ipp>
+#include <kvilt/detail/core/process/process.ipp>
 #endif

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 
 #include <condition_variable>
 #include <mutex>

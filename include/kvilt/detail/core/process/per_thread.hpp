@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 
 #include <memory>
 #include <new>

@@ -9,7 +9,7 @@
 //      cleared before the bit, so a thread never takes another thread's entry for its own.
 #pragma once
 
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 
 #include <bit>
 

@@ -1,7 +1,7 @@
 // Finds the module whose Process and ThreadState everyone uses.
 #pragma once
 
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 
 #include <cstring>
 #include <type_traits>

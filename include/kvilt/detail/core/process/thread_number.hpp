@@ -1,8 +1,8 @@
 // Assigns each running thread a small number, so that threads can use separate cache lines.
 #pragma once
 
-#include <kvilt/detail/core/per_thread.hpp>
-#include <kvilt/detail/core/process.hpp>
+#include <kvilt/detail/core/process/per_thread.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 
 #include <bit>
 #include <cstddef>
