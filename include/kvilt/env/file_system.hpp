@@ -125,6 +125,10 @@ public:
     /// Returns whether the file has more than one hard link, in which case a write would also be visible under another
     /// path. An implementation that cannot tell returns false, as the default does.
     virtual bool has_other_links() const noexcept { return false; }
+    /// Returns whether the whole file is allocated, and overwriting it can never need more disk space. This is false
+    /// for a sparse file and on a copy-on-write file system. kvilt writes through a mapping only if it is true. An
+    /// implementation that cannot tell returns false, as the default does.
+    virtual bool overwrites_in_place() const noexcept { return false; }
     /// Returns the length of the file in bytes.
     ///
     /// @retval Errc::io The length could not be determined.
@@ -135,8 +139,7 @@ public:
     /// @retval Errc::full The disk is full or the quota is exhausted.
     /// @retval Errc::io The file is read-only, or the call failed for another reason.
     virtual Result<void> resize(std::uint64_t bytes) = 0;
-    /// Extends the file with zeros to at least `bytes` and allocates the disk space, so that later writes through a
-    /// mapping cannot run out of space. Never shrinks the file.
+    /// Extends the file with zeros to at least `bytes` and allocates the disk space. Never shrinks the file.
     ///
     /// @retval Errc::full The disk is full or the quota is exhausted.
     /// @retval Errc::io The file is read-only, or the call failed for another reason.
@@ -306,7 +309,7 @@ public:
     /// Estimates the free space, in bytes, of the disk that holds `directory`. The default returns the largest value
     /// of the type, which means that the free space is unknown.
     ///
-    /// A store with SSTables uses the estimate to reject puts while the disk still has room for a flush or compaction.
+    /// A store uses the estimate to size its files, to reclaim space in time, and to resume after the disk was full.
     /// It confirms a low estimate with File::reserve(), so an estimate that is too low rejects no writes.
     virtual std::uint64_t free_bytes([[maybe_unused]] const std::string& directory) const { return ~std::uint64_t{0}; }
 };

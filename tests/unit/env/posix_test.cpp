@@ -4,8 +4,11 @@
 #include <doctest/doctest.h>
 
 #include "temporary_directory.hpp"
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 
 using namespace kvilt;
@@ -71,6 +74,32 @@ TEST_CASE("searching for data skips file system holes including reserved space")
     file->map(MapMode::write).value()->data()[500'000] = 'x';
     CHECK(file->seek_data(0) <= 500'000); // pages that are in memory count as data
     CHECK(file->seek_data(500'000) == 500'000);
+}
+
+TEST_CASE("reserve() allocates the space even if fallocate is unavailable") {
+    const TemporaryDirectory directory;
+    for (const int code : {ENOSYS, EINVAL, EOPNOTSUPP, EPERM}) {
+        const auto file =
+            Environment::system().files->open(directory / std::to_string(code).c_str(), OpenMode::create).value();
+        ChildProcess filtered([&] {
+            sock_filter steps[] = {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)),
+                                   BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_fallocate, 0, 1),
+                                   BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | static_cast<unsigned>(code)),
+                                   BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)};
+            const sock_fprog program{4, steps};
+            return ::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+                   ::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0 && file->reserve(100'000).has_value();
+        });
+        CHECK(filtered.succeeded());
+        CHECK(file->size().value() == 100'000);
+    }
+}
+
+TEST_CASE("a sparse file is not overwritten in place") {
+    const TemporaryDirectory directory;
+    const auto file = Environment::system().files->open(directory / "f", OpenMode::create).value();
+    file->resize(1'000'000).value();
+    CHECK(!file->overwrites_in_place());
 }
 
 TEST_CASE("a lock error names the owning process and the lock is released when that process exits") {

@@ -109,13 +109,16 @@ public:
 
     bool has_other_links() const noexcept override { return link_count(fd()) > 1; }
 
+    // Trusts only ext4 and tmpfs. On XFS, even a plain `cp` shares the file's blocks, and it may run at any time.
+    KVILT_DECL bool overwrites_in_place() const noexcept override;
+
     KVILT_DECL Result<std::uint64_t> size() const override;
 
     KVILT_DECL Result<void> resize(std::uint64_t bytes) override;
 
-    // Also allocates any holes below the current length. On error, the length is unchanged. If signals interrupt the
-    // allocation several times, it falls back to writing zeros. Some file systems undo the whole allocation on each
-    // interruption, so with a profiler's frequent signals, retrying might never succeed.
+    // Also allocates any holes below the current length. On error, the length is unchanged. If fallocate() is
+    // unavailable, or signals interrupt it several times, it falls back to writing zeros. Some file systems undo the
+    // whole allocation on each interruption, so with a profiler's frequent signals, retrying might never succeed.
     KVILT_DECL Result<void> reserve(std::uint64_t bytes) override;
 
     KVILT_DECL Result<std::unique_ptr<Mapping>> map(MapMode mode) override;

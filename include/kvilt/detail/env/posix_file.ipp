@@ -3,6 +3,11 @@
 
 #include <kvilt/detail/env/posix_file.hpp>
 
+#ifdef __linux__
+#include <sys/ioctl.h>
+#include <sys/vfs.h>
+#endif
+
 namespace kvilt::detail {
 
 KVILT_DECL bool within_file_size_limit(std::uint64_t bytes) noexcept {
@@ -62,6 +67,26 @@ KVILT_DECL Result<void> PosixFile::sync() {
     return {};
 }
 
+KVILT_DECL bool PosixFile::overwrites_in_place() const noexcept {
+#ifdef __linux__
+    // These constants come from <linux/magic.h> and <linux/fs.h>, whose macros would leak into users' programs.
+    constexpr long ext4 = 0xef53;
+    constexpr long tmpfs = 0x0102'1994;
+    constexpr long overlay = 0x794c'7630;
+    constexpr long ext4_extents_flag = 0x8'0000;
+    struct statfs disk{};
+    struct stat status{};
+    if (::fstatfs(fd(), &disk) == -1 || ::fstat(fd(), &status) == -1) return false;
+    if (status.st_blocks * 512 < status.st_size) return false;
+    if (disk.f_type == ext4 || disk.f_type == tmpfs) return true;
+    // An overlay hides the type of the file system below it, but passes on FS_IOC_GETFLAGS.
+    long flags = 0;
+    return disk.f_type == overlay && ::ioctl(fd(), _IOR('f', 1, long), &flags) == 0 && (flags & ext4_extents_flag) != 0;
+#else
+    return false;
+#endif
+}
+
 KVILT_DECL Result<std::uint64_t> PosixFile::size() const {
     struct stat status{};
     if (::fstat(fd(), &status) == -1) return failed("size");
@@ -85,7 +110,10 @@ KVILT_DECL Result<void> PosixFile::reserve(std::uint64_t bytes) {
     do returned = detail::allocate(fd(), static_cast<off_t>(bytes));
     while (returned == -1 && errno == EINTR && ++attempts < 4);
     if (returned == 0) return {};
-    auto outcome = errno == EOPNOTSUPP || errno == EINTR ? write_zeros(before, bytes) : Result<void>(failed("reserve"));
+    // File systems, emulators and seccomp filters each have their own way to say that the call is unavailable.
+    const bool is_unavailable =
+        errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL || errno == EPERM || errno == EACCES;
+    auto outcome = is_unavailable || errno == EINTR ? write_zeros(before, bytes) : Result<void>(failed("reserve"));
     // Releases the space that was allocated before the error.
     if (!outcome && before < bytes) static_cast<void>(resize(before));
     return outcome;

@@ -62,6 +62,8 @@ public:
     // Never fails and is not counted, since its result is only a hint.
     KVILT_DECL std::uint64_t seek_data(std::uint64_t offset) const noexcept override;
 
+    bool overwrites_in_place() const noexcept override { return true; }
+
     KVILT_DECL Result<std::uint64_t> size() const override;
 
     KVILT_DECL Result<void> resize(std::uint64_t bytes) override;

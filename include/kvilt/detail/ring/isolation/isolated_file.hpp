@@ -55,6 +55,7 @@ public:
     }
     std::uint64_t seek_data(std::uint64_t offset) const noexcept override { return file_->seek_data(offset); }
     bool has_other_links() const noexcept override { return file_->has_other_links(); }
+    bool overwrites_in_place() const noexcept override { return file_->overwrites_in_place(); }
     Result<std::uint64_t> size() const override { return file_->size(); }
     Result<void> resize(std::uint64_t bytes) override {
         return disk_->run(Kind::other, [file = file_, bytes] { return file->resize(bytes); });
