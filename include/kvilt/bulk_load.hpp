@@ -111,6 +111,7 @@ public:
         abandoner_ = {backend_.lifetime(), [this] { return Abandoner{*this}; }};
         for (std::size_t shard = 0; shard < backend_->engine_count(); ++shard) {
             Engine& engine = backend_->engine_at(shard);
+            keep_error(engine.resume_if_disk_was_full());
             keep_error(engine.check_writable());
             runs_.push_back(engine::begin_run<Run>(engine, options.direct_io));
         }

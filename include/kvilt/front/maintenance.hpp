@@ -37,8 +37,8 @@ public:
     /// With table::Lsm, this flushes the memtables and merges all SSTables into one sorted run. Without SSTables, it
     /// cleans every log segment, and writers are blocked in the meantime. Data that a snapshot can still see is kept.
     ///
-    /// If the disk has no room for the merge, a store with a WAL and at least 4 MiB of data rewrites one SSTable at a
-    /// time instead. This reclaims the same records, but leaves the sorted runs separate.
+    /// If the disk has no room for the merge, a store with a WAL rewrites one SSTable at a
+    /// time instead. This reclaims the same records, but leaves the sorted runs separate and blocks writers.
     ///
     /// @retval Errc::read_only The store was opened read-only, or an earlier failure has stopped writes. See resume().
     /// @retval Errc::full There is not enough space for the rewritten data.
@@ -137,7 +137,7 @@ public:
     ///
     /// After a failed write or sync, resume() writes the in-memory copy of any data that may not be durable to new
     /// files. If a flush, a compaction or log cleaning found corrupt data, resume() runs verify(). If the call fails,
-    /// the store stays read-only.
+    /// the store stays read-only. After a full disk, an unreplicated store with a WAL resumes by itself.
     ///
     /// @retval Errc::full The disk is still full.
     /// @retval Errc::io File operations are still failing.

@@ -106,6 +106,9 @@ struct LogScan {
     /// Set by the caller if the manifest already records all of `segments` as durable, so `finish_recovery()` need not
     /// sync anything. The caller must then sync the directory before it relies on a new commit being durable.
     bool recorded = false;
+    /// Set by the caller if recovery may succeed although the disk has no room to make the segments durable. `synced()`
+    /// then stays below `end()` until `rewrite_to_new_file()` has succeeded.
+    bool tolerates_full_disk = false;
 
     /// Moves the end of the valid prefix back to `position`. Recovery uses this to drop an incomplete multi-shard
     /// batch.

@@ -5,24 +5,30 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/log/anonymous_memory.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
 namespace kvilt::log {
 
 namespace detail {
 
+// A store into a shared mapping raises SIGBUS if it needs disk space and there is none. A file on which that can happen
+// is therefore mapped privately, and written with system calls.
 class MappedMemory {
 public:
     static constexpr const char* policy = "log::Mapped";
-    static constexpr bool appends = false;
+    bool appends() const noexcept { return appends_; }
 
-    Result<void> create(File& file, std::size_t) { return map(file, MapMode::write); }
+    Result<void> create(File& file, std::size_t bytes) { return load(file, bytes, false); }
     Result<void> load(File& file, std::size_t, bool read_only) {
-        return map(file, read_only ? MapMode::copy : MapMode::write);
+        appends_ = !read_only && !file.overwrites_in_place();
+        return map(file, read_only || appends_ ? MapMode::copy : MapMode::write);
     }
     char* data() const noexcept { return data_; }
 
-    Result<void> append(File&, std::size_t, std::size_t) noexcept { return {}; }
+    Result<void> append(File& file, std::size_t from, std::size_t count) {
+        return appends_ ? file.write_at(from, {data_ + from, count}) : Result<void>();
+    }
     Result<void> flush(File&) noexcept { return {}; }
     void reopen(std::size_t) noexcept {}
     void file_replaced(std::size_t) noexcept {}
@@ -56,7 +62,10 @@ public:
         mapping_->advise(Mapping::Advice::will_write, begin, end - begin);
     }
 
-    Result<StoredBytes> stored(File&, std::size_t end) const { return StoredBytes{.copy = {}, .bytes = {data(), end}}; }
+    Result<StoredBytes> stored(File& file, std::size_t end) const {
+        if (appends_) return AnonymousMemory::stored(file, end);
+        return StoredBytes{.copy = {}, .bytes = {data(), end}};
+    }
 
 private:
     static constexpr std::size_t rests_bytes_min = 64 << 10;
@@ -70,6 +79,7 @@ private:
 
     std::unique_ptr<Mapping> mapping_;
     char* data_ = nullptr;
+    bool appends_ = false;
 };
 
 } // namespace detail
@@ -79,9 +89,11 @@ private:
 /// A commit survives a process crash immediately, and survives a power loss once it has been synced. The file format is
 /// shared with log::Written and log::Buffered, so you can switch between these policies when you reopen a store.
 ///
-/// The file system must support coherent shared mappings, which some network and user-space file systems do not. In
-/// addition, if the disk fails to read a mapped page, the process receives `SIGBUS` instead of an error. Use
-/// log::Written if either is a concern.
+/// Commits go through the mapping only where a full disk cannot make them fail (see File::overwrites_in_place()), as on
+/// ext4 and tmpfs. On Btrfs, XFS, ZFS and unknown file systems, each commit makes a write call, like log::Written.
+///
+/// If the disk fails to read a mapped page, the process receives `SIGBUS` instead of an error. Use log::Written if that
+/// is a concern.
 struct Mapped {
     /// The sync mode and segment sizes, shared by all file-backed logs.
     using Options = log::Options;

@@ -2,11 +2,11 @@
 #define KVILT_INSTANTIATE_TEMPLATES
 
 #include <kvilt/core/storage/epoch.hpp>
-#include <kvilt/detail/engine/gc/reserved_space.hpp>
 #include <kvilt/detail/engine/health.hpp>
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
 #include <kvilt/detail/engine/read/hazard_pointers.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
+#include <kvilt/detail/engine/space/reserved_space.hpp>
 #include <kvilt/detail/engine/write/version_copies.hpp>
 #include <kvilt/detail/engine/write/write_gate.hpp>
 #include <kvilt/detail/memtable/art_index.hpp>

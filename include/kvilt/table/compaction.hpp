@@ -127,6 +127,9 @@ public:
     // overlap no other file are moved. Requires at least one run.
     KVILT_DECL CompactionPlan pick_into_oldest_run() const;
 
+    // Plans to merge at most `bytes_max` of the other runs into the oldest, starting with the oldest of them.
+    KVILT_DECL std::optional<CompactionPlan> pick_partial_merge(std::uint64_t bytes_max) const;
+
     // Returns the ratio of `garbage_bytes`, the size of the overwritten records, to the amount that the space
     // amplification goal allows. A score above 1 calls for pick_into_oldest_run(). The goal is tighter if the store is
     // `idle`. It applies only to lazy leveling, whose upper levels have no size limits, and the score is 0 otherwise.

@@ -90,6 +90,17 @@ KVILT_DECL CompactionPlan CompactionPicker::pick_into_oldest_run() const {
     return plan;
 }
 
+KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_partial_merge(std::uint64_t bytes_max) const {
+    if (runs_.size() < 2) return std::nullopt;
+    // The inputs are a suffix of the files, so no record moves past an older version of its key.
+    std::size_t first = runs_.back().begin;
+    for (; first > 0 && files_[first - 1].bytes <= bytes_max; --first) bytes_max -= files_[first - 1].bytes;
+    if (first == runs_.back().begin) return std::nullopt;
+    CompactionPlan plan{.level = runs_.back().level, .run = runs_.back().run};
+    for (; first < files_.size(); ++first) plan.inputs.push_back(first);
+    return plan;
+}
+
 KVILT_DECL double CompactionPicker::space_score(std::uint64_t garbage_bytes, bool idle) const noexcept {
     constexpr std::uint64_t large_entry_bytes = 16_KiB;
     if (limits_.runs_upper == 1 || limits_.runs_last != 1 || runs_.size() < 2) return 0;

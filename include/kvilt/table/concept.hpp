@@ -155,10 +155,12 @@ struct TableStats {
 ///   current version, divided by the size that the policy tolerates while the store is being written or is `idle`.
 ///   Above a score of 1, the engine starts the job when its worker has nothing else to do. Above 4, it starts the job
 ///   in any case, and throttles writers.
+/// - `plan_partial_merge(const Version&, snapshots, std::uint64_t bytes_max)` returns a job that merges at most
+///   `bytes_max` of the other runs into the oldest, or null. The engine calls it after a compaction had no room.
 /// - `std::unique_ptr<Job> plan_small_files(const Version&, snapshots)` returns a job that merges the small adjacent
 ///   files left by short-lived processes. The engine calls it on open until it returns null.
 ///
-/// The five planning functions take one more argument, which may be null: the `RangeTombstones` that are visible to
+/// The six planning functions take one more argument, which may be null: the `RangeTombstones` that are visible to
 /// every current and future reader. Their jobs omit the records that these tombstones cover.
 ///
 /// **Other maintenance**
@@ -174,6 +176,11 @@ struct TableStats {
 ///   false if `purge()` would drop no record of that file within the range.
 /// - `Result<std::uint64_t> approximate_size(const Version&, const Range&) const` estimates the bytes that a non-empty
 ///   range takes. Any thread may call it.
+/// - `double garbage_share(std::uint64_t number, snapshots, const RangeTombstonesPtr&) const` estimates the share of a
+///   file, from 0 to 1, that `purge()` would drop. Both take one more argument, which may be empty: a
+///   `std::function<bool(const Record&)>` that is true for the records that a memtable hides from every reader.
+/// - `bool garbage_exceeds(std::uint64_t bytes)` estimates whether overwritten records take more than `bytes`.
+/// - `void limit_file_bytes(std::uint64_t bytes)` caps the size of the files that later jobs write.
 /// - `std::uint64_t largest_file_bytes(const Version&) const` returns the most disk space that `purge()` needs.
 /// - `std::uint64_t merge_after_reads() const` returns the number of lookups between calls to `plan_for_reads()`, or 0
 ///   to disable those calls.

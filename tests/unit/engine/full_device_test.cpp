@@ -178,7 +178,7 @@ struct FullTree {
         return next == expected.end();
     }
 
-    MemoryWorld world{{.capacity_bytes = 14_MiB, .file_bytes_max = 16_MiB}};
+    MemoryWorld world{{.capacity_bytes = 4_MiB, .file_bytes_max = 16_MiB}};
     S store = S::open("store", options(), world.environment()).value();
     Model model{};
     int puts = 0;
@@ -189,7 +189,7 @@ struct FullTree {
 TEST_CASE_TEMPLATE("an LSM store that has filled its disk erases, compacts and writes again", S, Tree, SharedFeedTree) {
     FullTree<S> full;
     const std::size_t filled = full.model.size();
-    REQUIRE(filled * 4000 > 9_MiB);
+    REQUIRE(filled * 4000 > 5_MiB / 2);
     for (int round = 0; round < 6; ++round) {
         INFO("round ", round);
         if (round % 3 == 1) full.reopen();
@@ -209,13 +209,13 @@ TEST_CASE_TEMPLATE("an LSM store that has filled its disk erases, compacts and w
 
 TEST_CASE("erases on a full disk never use up the room that compact() needs") {
     FullTree<Tree> full;
-    for (int absent = 0; absent < 3000; ++absent) { // three times the free space
-        if (absent % 700 == 0) full.reopen();
+    for (int absent = 0; absent < 1500; ++absent) { // three times the free space
+        if (absent % 400 == 0) full.reopen();
         REQUIRE(why(full.store.erase(std::string(1000, '1') + std::to_string(absent))) == "");
     }
     full.erase_every(3);
     REQUIRE(why(full.store.compact()) == "");
-    CHECK(full.fill() > 500);
+    CHECK(full.fill() > 120);
     CHECK(full.holds(full.store, full.model));
 }
 
@@ -223,13 +223,13 @@ TEST_CASE_TEMPLATE("erasing a range frees a disk that another program has filled
     FullTree<S> full;
     full.erase_every(8);
     full.store.compact().value();
-    for (const char* key : {"a", "b"}) full.store.put(key, std::string(300_KiB, 'v')).value(); // too much to flush
+    for (const char* key : {"a", "b"}) full.store.put(key, std::string(80_KiB, 'v')).value(); // too much to flush
     for (const char* key : {"a", "b"}) full.store.erase(key).value();
     full.let_another_program_take_the_rest();
     full.fill();
     full.erase_range(20'000, 70'000);
     REQUIRE(why(full.store.compact()) == "");
-    CHECK(full.fill() > 500);
+    CHECK(full.fill() > 120);
     CHECK(full.holds(full.store, full.model));
 }
 
@@ -248,8 +248,11 @@ TEST_CASE("a store that is reopened with several unflushed memtables has room to
 TEST_CASE("erased keys stay erased if compact() has no room to rewrite their SSTables") {
     FullTree<Tree> full;
     full.store.compact().value();
+    full.erase_every(10);
+    full.store.flush().value();
+    full.reopen();
+    full.world.files().remove("store/ballast").value();
     full.let_another_program_take_the_rest();
-    full.erase_every(50);
     const Result<void> compacted = full.store.compact();
     REQUIRE(!compacted.has_value());
     CHECK(compacted.error() == Errc::full);
@@ -260,7 +263,7 @@ TEST_CASE("erased keys stay erased if compact() has no room to rewrite their SST
     CHECK(full.store.stats().table_entries == full.model.size());
 }
 
-TEST_CASE("a large store stays writable if the disk has room for an SSTable but not for the manifest edit") {
+TEST_CASE("a store stays writable if the disk has room for an SSTable but not for the manifest edit") {
     FullTree<Tree> full;
     full.world.set_capacity(memory::unlimited);
     full.store.compact().value();
@@ -279,7 +282,7 @@ TEST_CASE("a large store stays writable if the disk has room for an SSTable but 
     CHECK(flushed.error() == Errc::full);
     CHECK(!full.world.files().exists(table).value());
     full.erase_range(0, 50'000);
-    full.world.set_capacity(14_MiB);
+    full.world.set_capacity(4_MiB);
     REQUIRE(why(full.store.compact()) == "");
     full.reopen();
     CHECK(full.holds(full.store, full.model));
@@ -340,7 +343,7 @@ TEST_CASE("an LSM store opens after a crash even if another program has filled t
     CHECK(full.holds(*again, full.model));
 }
 
-TEST_CASE("an LSM store reserves space only once it is large and is written to") {
+TEST_CASE("on a disk of unknown size an LSM store reserves space only once it is large and is written to") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     const auto reserved = [&] { return world.contents("store/ballast").value_or("").size(); };
     auto store = Tree::open("store", FullTree<Tree>::options(), world.environment()).value();
@@ -348,7 +351,7 @@ TEST_CASE("an LSM store reserves space only once it is large and is written to")
         if (key == 70) CHECK(!world.files().exists("store/ballast").value());
         store.put(std::to_string(key), std::string(100_KiB, 'v')).value();
     }
-    CHECK(reserved() == 128_KiB);
+    CHECK(reserved() == 256_KiB);
     store.close().value();
     store = Tree::open("store", FullTree<Tree>::options(), world.environment()).value();
     CHECK(store.get("1").value().has_value());

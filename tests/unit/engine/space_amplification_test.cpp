@@ -19,8 +19,10 @@ namespace {
 struct SpaceFixture {
     using Tree = test_stores::SharedTree;
     static constexpr int keys = 4000; // about 900 KB
-    static constexpr Tree::Options options{.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB},
-                                           .table = {.file_bytes_max = 16_KiB, .level_bytes_base = 256_KiB}};
+    // Without spare bytes there is no reserve, so compact() has no fallback for a merge that does not fit.
+    static constexpr Tree::Options options{
+        .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB, .spare_bytes_max = 0},
+        .table = {.file_bytes_max = 16_KiB, .level_bytes_base = 256_KiB}};
 
     // Starts with every `step`th key in a single run.
     explicit SpaceFixture(int step = 1) {

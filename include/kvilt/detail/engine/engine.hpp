@@ -289,8 +289,10 @@ public:
         requires expires
     {
         if (!options.has_deadline()) return no_deadline;
-        if (!expiry_.enabled()) [[unlikely]]
+        if (!expiry_.enabled()) [[unlikely]] {
+            KVILT_TRY(resume_if_disk_was_full());
             KVILT_TRY(expiry_.enable());
+        }
         const Deadline time = now();
         const Deadline shift = state_->snapshots.clock().shift();
         if (shift == 0) [[likely]]
@@ -330,6 +332,7 @@ public:
         requires P::durable
     {
         const auto entered = state_->exclusive_use.enter();
+        KVILT_TRY(resume_if_disk_was_full());
         const LogPosition end = state_->log->end();
         if (State<P>::must_not_wait() && state_->log->synced() < end) return detail::would_wait();
         KVILT_TRY(sync_to(end));
@@ -341,6 +344,7 @@ public:
         requires P::tables
     {
         const auto entered = state_->exclusive_use.enter();
+        KVILT_TRY(resume_if_disk_was_full());
         KVILT_TRY(state_->health.check_no_failure());
         {
             const detail::MutexLock lock(state_->maintainer);
@@ -364,6 +368,7 @@ public:
         if constexpr (P::tables) {
             const auto entered = state_->exclusive_use.enter();
             [[maybe_unused]] const auto held = hold_time();
+            KVILT_TRY(resume_if_disk_was_full());
             KVILT_TRY(state_->health.check_writable());
             detail::UniqueLock lock(state_->maintainer);
             auto done = memtables_affect(range) ? flush_under_lock() : Result<void>();
@@ -492,6 +497,9 @@ public:
         state_->health.clear_damage();
         return {};
     }
+
+    // Commits do this through Writer::prepare(). Other calls that need a writable store start with it.
+    Result<void> resume_if_disk_was_full() { return engine::resume_after_full_disk(*state_, writer_); }
 
     // Detects a close() from inside a read callback or a codec, both of which run under an epoch pin.
     Result<void> check_may_close() const {
@@ -742,7 +750,10 @@ private:
 
     Result<void> begin_range_tombstones_for([[maybe_unused]] const Batch& batch) {
         if constexpr (P::erases_ranges && P::on_disk)
-            if (batch.erases_ranges()) return begin_range_tombstones(*state_);
+            if (batch.erases_ranges()) {
+                KVILT_TRY(resume_if_disk_was_full());
+                return begin_range_tombstones(*state_);
+            }
         return {};
     }
 
@@ -771,6 +782,7 @@ private:
     }
 
     Result<void> compact_all() {
+        KVILT_TRY(resume_if_disk_was_full());
         KVILT_TRY(state_->health.check_writable());
         if constexpr (P::tables) {
             {
@@ -791,10 +803,9 @@ private:
         }
     }
 
-    // A store may have been reopened after it shrank below the threshold. Below half of it, the merge itself fits.
-    bool may_reclaim_space() KVILT_EXCLUDES(writer_lock) {
-        const detail::MutexLock lock(state_->writer);
-        return state_->health.healthy() && writer_.keeps_headroom(Writer<P>::headroom_from_bytes / 2);
+    bool may_reclaim_space() KVILT_REQUIRES(maintainer_lock) {
+        maintenance_.maintainer().measure_space();
+        return state_->health.healthy() && state_->space.keeps_headroom();
     }
 
     Result<void> checkpoint_data(const std::string& directory)
@@ -811,6 +822,7 @@ private:
     Result<void> close_files() {
         maintenance_.stop();
         if (state_->options.read_only) return {};
+        if (!is_shard()) KVILT_TRY(resume_if_disk_was_full());
         KVILT_TRY(state_->health.check_no_failure());
         KVILT_TRY(seal_on_close());
         KVILT_TRY(state_->health.check_no_damage());
@@ -831,15 +843,21 @@ private:
     }
 
     Result<void> rewrite_log() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        KVILT_TRY(state_->manifest().rewrite(state_->manifest().state()));
         if constexpr (P::durable) {
-            const detail::MutexLock syncing(state_->syncer);
-            const detail::MutexLock writing(state_->writer);
-            KVILT_TRY(state_->log->rewrite_to_new_file());
-            return writer_.begin_segment();
+            return engine::rewrite_log(*state_, writer_);
         } else {
+            KVILT_TRY(state_->manifest().rewrite(state_->manifest().state()));
             return flush_under_lock();
         }
+    }
+
+    // A closed store keeps enough of its reserve to open and erase keys after other programs have filled the disk. The
+    // larger reserve that log cleaning needs is kept only if the disk is already getting full.
+    std::size_t closed_reserve_bytes() const KVILT_REQUIRES(writer_lock) {
+        const auto free = state_->options.reserve_users == nullptr ? state_->disk.free_bytes() : std::nullopt;
+        if (!free || state_->options.log.spare_bytes_max == 0) return 0;
+        if (P::tables || *free / 16 < state_->live_bytes) return SpaceManager::unlimited;
+        return ReservedSpace::bytes_for_erases(state_->live_bytes);
     }
 
     // Seals the log and lists its segments in the manifest, so that recovery treats missing data as corruption rather
@@ -851,7 +869,7 @@ private:
             state_->epochs.collect();
             state_->free_ready(); // free segments first, so that the manifest does not list them
             auto& log = *state_->log;
-            state_->reserved_space.shrink(0, state_->disk, log); // a closed store needs no reserve or spare files
+            state_->reserved_space.shrink(closed_reserve_bytes(), state_->disk, log); // also deletes the spare files
             auto sealed = log.seal();
             if (!sealed) return state_->health.enter_read_only(std::move(sealed).error());
             ManifestEdit edit{.unlisted_from = log.next_number()};
@@ -864,6 +882,9 @@ private:
             if (last_sequence() != 0 && !manifest.edited() && !manifest.broken() && same_next &&
                 known.describes(edit.sealed))
                 return {};
+            auto appended = manifest.append(edit);
+            if (appended || appended.error() != Errc::full || manifest.broken()) return appended;
+            state_->reserved_space.shrink(state_->reserved_space.bytes() / 2, state_->disk);
             return manifest.append(edit);
         } else if constexpr (P::tables) {
             return flush();

@@ -7,6 +7,7 @@
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 
+#include <cerrno>
 #include <new>
 #include <utility>
 
@@ -63,6 +64,12 @@ public:
     std::unexpected<Error> note_if_damage(Error error) noexcept {
         if (error == Errc::corruption) note_damage(error);
         return std::unexpected(std::move(error));
+    }
+
+    // Whether there is a failure, and a full disk or an exhausted quota has caused it.
+    bool failed_for_space() const noexcept {
+        const detail::MutexLock lock(mutex_);
+        return !failure_ && (failure_.error().os_code == ENOSPC || failure_.error().os_code == EDQUOT);
     }
 
     void clear_failure() { clear(&failure_); }

@@ -91,6 +91,14 @@ public:
     // Writes `state` to a new manifest, makes it durable, points CURRENT at it, and deletes the old manifest.
     KVILT_DECL Result<void> rewrite(ManifestState state);
 
+    // Adopts `state` in memory only, because recovery had no room to write it. This is an exception to invariant 5, so
+    // append() fails until rewrite() has succeeded.
+    void defer(ManifestState state) noexcept {
+        state_ = std::move(state);
+        deferred_ = broken_ = true;
+    }
+    bool deferred() const noexcept { return deferred_; }
+
     // An alternative to rewrite() for a manifest from read(). If the file already holds exactly the bytes that
     // rewrite() would write, prepares it for appends and returns true. Nothing is written or synced. Otherwise, or
     // after any error, returns false, and the caller must call rewrite().
@@ -154,6 +162,9 @@ private:
     // Turns `edit` into a frame at `offset` followed by its duplicate, and returns the bytes of both.
     KVILT_DECL Bytes encode_frames(EditEncoder& edit, std::uint64_t identity, std::uint64_t offset) const;
 
+    // Whether old edits take a noticeable part of a small disk that has ample room for a new manifest.
+    KVILT_DECL bool crowds_disk() const;
+
     KVILT_DECL bool is_only_manifest() const;
 
     KVILT_DECL Result<void> write_current(const std::string& text);
@@ -169,8 +180,10 @@ private:
     std::unique_ptr<File> file_{};
     std::uint64_t offset_ = 0;
     std::uint64_t reserved_ = 0; // preallocated length of the file
+    std::uint64_t first_edit_end_ = 0;
     bool broken_ = false;
     bool edited_ = false;
+    bool deferred_ = false;
     bool has_duplicate_frames_ = false;
     // Allocated by keep(). Holds the manifest's number while syncs are deferred, and 0 afterwards.
     std::unique_ptr<std::atomic<std::uint32_t>> unsynced_{};

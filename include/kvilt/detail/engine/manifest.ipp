@@ -68,6 +68,7 @@ KVILT_DECL Result<void> Manifest::point_to_first_manifest(const Environment& env
 }
 
 KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
+    if (deferred_) return failure(Errc::full, "write", directory_ + ": free some disk space", ENOSPC);
     edited_ = true;
     EditEncoder encoded;
     encoded.add(edit.formats);
@@ -79,7 +80,7 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
     if (only_frees) encoded.add(edit.freed);
     ManifestState next = state_;
     next.apply(std::move(edit));
-    if (broken_ || offset_ >= rewrite_bytes) return rewrite(std::move(next));
+    if (broken_ || offset_ >= rewrite_bytes || crowds_disk()) return rewrite(std::move(next));
     if (!only_frees) encoded.add(next.log);
     if (auto synced = sync_kept(); !synced) {
         broken_ = true; // a failed sync cannot be retried, so the next edit starts a new manifest
@@ -93,8 +94,9 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
 
 KVILT_DECL Result<void> Manifest::rewrite(ManifestState state) {
     KVILT_TRY(switch_to(number_ + 1, state));
+    first_edit_end_ = offset_;
     state_ = std::move(state);
-    broken_ = false;
+    broken_ = deferred_ = false;
     if (unsynced_ != nullptr) unsynced_->store(0);
     remove_old_manifests();
     return {};
@@ -115,8 +117,15 @@ KVILT_DECL bool Manifest::keep(const ManifestState& state) {
     if ((*file)->read_at(0, stored.data(), stored.size()) != stored.size() || stored != wanted) return false;
     file_ = std::move(*file);
     if (!reserve(offset_)) return false; // the file may be sparse if the store was copied
+    first_edit_end_ = offset_;
     unsynced_ = std::make_unique<std::atomic<std::uint32_t>>(number_);
     return true;
+}
+
+KVILT_DECL bool Manifest::crowds_disk() const {
+    if (offset_ < 4 * first_edit_end_ + 64_KiB) return false;
+    const std::uint64_t free = files_->free_bytes(directory_);
+    return offset_ > free / 32 && offset_ < free;
 }
 
 KVILT_DECL bool Manifest::is_only_manifest() const {

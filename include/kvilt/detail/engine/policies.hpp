@@ -95,6 +95,7 @@ struct EngineOptions {
     // Set for ring nodes with SSTables and a WAL; see Writer::prepare_in_reserve(). If null, the engine keeps no
     // reserve.
     std::shared_ptr<const ReserveUsers> reserve_users{};
+    std::size_t shards = 1; // the number of engines that share the disk
 };
 
 template <class P>

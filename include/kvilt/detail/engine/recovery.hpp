@@ -38,6 +38,8 @@ Result<std::unique_ptr<State<P>>> open_in_memory(EngineOptions<P> options) {
 //    recoverable.
 // 6. If the new manifest would be identical to the existing one, recovery keeps that manifest and syncs nothing. The
 //    first WAL sync or manifest edit makes up for this (see Manifest::sync_kept()).
+// 7. If the disk has no room for steps 4 and 5 even with the reserve, the store opens for reading. The first write that
+//    finds room completes those steps (see resume_after_full_disk()).
 template <class P>
     requires P::on_disk
 class Recovery {
@@ -74,6 +76,7 @@ public:
                                                          state_->options.read_only));
         KVILT_TRY(open_tables());
         state_->publish_first_view();
+        scan_.tolerates_full_disk = may_defer() && state_->options.shards == 1;
         KVILT_TRY(replay());
         if constexpr (P::tables) // version 0.1.0 gave an SSTable its final name before the manifest listed it
             if (disk().manifest->has_duplicate_frames())
@@ -219,7 +222,21 @@ private:
         }
     }
 
-    Result<void> finish_recovery() {
+    // Whether invariant 7 applies. A log with history must record a new timeline before anything reads it.
+    bool may_defer() {
+        constexpr bool has_history = requires { state_->log->history(); };
+        return P::durable && !has_history && !state_->options.read_only && state_->options.reserve_users == nullptr &&
+               disk().free_bytes().has_value();
+    }
+
+    Result<void> defer(ManifestState next) {
+        disk().manifest->defer(std::move(next));
+        state_->health.reject_writes_after({Errc::full, ENOSPC, "open store", disk().directory});
+        return {};
+    }
+
+    // No other thread has the state yet, so this uses the reserve without the writer lock.
+    Result<void> finish_recovery() KVILT_UNCHECKED {
         KVILT_ASSERT(!state_->options.read_only); // invariant 3
         ManifestState next = disk().manifest->state();
         next.formats = state_->options.formats;
@@ -231,6 +248,7 @@ private:
             KVILT_TRY_ASSIGN(sealed, state_->log->finish_recovery(scan_));
             next.log.sealed = std::move(sealed);
             next.log.unlisted_from = state_->log->next_number();
+            if (scan_.tolerates_full_disk && state_->log->synced() < state_->log->end()) return defer(std::move(next));
             next.log.reopened = state_->log->reopen_last();
             if (next.log.reopened.number != 0) {
                 next.log.sealed.pop_back();
@@ -241,20 +259,24 @@ private:
         if constexpr (requires { state_->log->drop_history(); })
             while (!written && written.error() == Errc::full && state_->log->drop_history())
                 written = disk().manifest->rewrite(next);
-        if constexpr (P::tables && P::durable)
-            if (!written && written.error() == Errc::full && state_->options.reserve_users == nullptr) {
-                release_reserve();
-                written = disk().manifest->rewrite(next);
-            }
+        if constexpr (P::durable) {
+            if (!written && written.error() == Errc::full && state_->options.reserve_users == nullptr)
+                written = state_->reserved_space.rewrite_manifest(next, disk());
+            if (!written && written.error() == Errc::full && may_defer()) return defer(std::move(next));
+        }
         KVILT_TRY(written);
-        if constexpr (has_history) KVILT_TRY(state_->log->begin_timeline(state_->published.load()));
+        if constexpr (has_history) {
+            auto begun = state_->log->begin_timeline(state_->published.load());
+            if (!begun && begun.error() == Errc::full && state_->reserved_space.bytes() != 0) {
+                state_->reserved_space.shrink(state_->reserved_space.bytes() / 2, disk());
+                begun = state_->log->begin_timeline(state_->published.load());
+            }
+            KVILT_TRY(begun);
+        }
         if constexpr (P::durable) state_->log->remove_leftovers();
         if constexpr (P::tables) state_->tables->remove_leftovers();
         return {};
     }
-
-    // Deletes the reserve that a crash has left behind. No other thread has the state yet.
-    void release_reserve() KVILT_UNCHECKED { state_->reserved_space.shrink(0, disk()); }
 
     std::unique_ptr<State<P>> state_;
     LogScan scan_{};

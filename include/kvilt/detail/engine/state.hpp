@@ -6,12 +6,12 @@
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
-#include <kvilt/detail/engine/gc/reserved_space.hpp>
 #include <kvilt/detail/engine/health.hpp>
 #include <kvilt/detail/engine/policies.hpp>
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
 #include <kvilt/detail/engine/read/hazard_pointers.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
+#include <kvilt/detail/engine/space/space_manager.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/engine/write/backoff_mutex.hpp>
 #include <kvilt/detail/engine/write/group_commit_lock.hpp>
@@ -108,6 +108,13 @@ class ShardGroup {
 public:
     // Makes everything that any shard committed before the call durable.
     virtual Result<void> make_durable() = 0;
+    // Lets the shards of an LSM store reclaim space, one after the other, until `wanted_bytes` are free.
+    virtual void reclaim_space(std::size_t wanted_bytes) = 0;
+    // Does the work of engine::resume_after_full_disk() for all shards together.
+    virtual Result<void> resume_after_full_disk() = 0;
+
+    // The disk space that the shards of a log-only store have released from their reserves, and still need.
+    std::atomic<std::size_t> released_bytes{0};
 
 protected:
     ~ShardGroup() = default;
@@ -210,7 +217,9 @@ struct State {
     Atomic<Sequence> published{0};        // readers see every record up to this sequence
     Atomic<bool> may_erase_ranges{false}; // the manifest allows range tombstones
     Atomic<SuperVersion<P>*> view{nullptr};
-    ReservedSpace<Threads> reserved_space KVILT_GUARDED_BY(writer_lock){};
+    ReservedSpace reserved_space KVILT_GUARDED_BY(writer_lock){};
+    using Space = std::conditional_t<P::tables && P::durable, SpaceManager, Absent>;
+    Space space = make_space();
     // A log-only store never replaces its memtable, so its readers load this pointer without the lock.
     MemTableInstance<P>* active KVILT_GUARDED_BY(writer_lock) = nullptr;
     std::size_t live_bytes KVILT_GUARDED_BY(writer_lock) = 0; // log-only stores: live records plus frame headers
@@ -229,6 +238,15 @@ struct State {
         if constexpr (P::on_disk)
             if (auto there = disk.check_present(); !there) return health.enter_read_only(std::move(there).error());
         return {};
+    }
+
+    // Whether a full disk has made the store read-only, so that each write first tries to resume it. That requires a
+    // file system that reports its free space. A ring resumes its nodes itself.
+    bool resumes_by_itself() const {
+        if constexpr (P::durable)
+            return !health.healthy() && options.reserve_users == nullptr && health.failed_for_space() &&
+                   disk.free_bytes().has_value();
+        return false;
     }
 
     // Whether the calling thread must fail with would_wait() rather than wait for the device; see no_wait.hpp.
@@ -390,6 +408,20 @@ struct State {
     MemTableInstance<P>* new_memtable() { return new MemTableInstance<P>(options.memtable, epochs, epochs.now()); }
 
 private:
+    Space make_space() noexcept KVILT_UNCHECKED {
+        if constexpr (P::tables && P::durable) {
+            using Reserve = SpaceManager::Reserve;
+            const Reserve local = options.log.spare_bytes_max == 0 ? Reserve::none : Reserve::for_erases;
+            return SpaceManager({.reserve = options.reserve_users != nullptr ? Reserve::for_metadata : local,
+                                 .memtable_bytes_max = options.memtable.bytes_max,
+                                 .segment_bytes_min = options.log.segment_bytes_min,
+                                 .shards = options.shards},
+                                disk, reserved_space);
+        } else {
+            return {};
+        }
+    }
+
     Atomic<RangeTombstonesPtr*> range_tombstones_{nullptr};
 };
 

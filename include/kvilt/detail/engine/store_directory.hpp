@@ -37,6 +37,9 @@ struct StoreDirectory {
     // Gives a checkpoint the redundant copy of the catalogue, if there is one.
     KVILT_DECL Result<void> copy_catalogue_to(const std::string& checkpoint) const;
 
+    // Estimates the free space of the disk, unless the file system does not report it.
+    KVILT_DECL std::optional<std::size_t> free_bytes() const;
+
     // Returns true if `directory` no longer leads to the directory that `files` holds open. `live` must not be `files`.
     KVILT_DECL bool was_replaced(const FileSystem& live) const;
 };

@@ -31,6 +31,11 @@ KVILT_DECL Result<void> StoreDirectory::copy_catalogue_to(const std::string& che
     return to->write_at(0, bytes);
 }
 
+KVILT_DECL std::optional<std::size_t> StoreDirectory::free_bytes() const {
+    const std::uint64_t bytes = environment.files->free_bytes(directory);
+    return bytes >> 62 == 0 ? std::optional<std::size_t>(bytes) : std::nullopt;
+}
+
 KVILT_DECL bool StoreDirectory::was_replaced(const FileSystem& live) const {
     const auto now = live.identify(directory);
     if (!now) return now.error() == Errc::not_found;

@@ -9,7 +9,7 @@ namespace kvilt::log::detail {
 // Used by log::Written and log::Buffered.
 class AnonymousMemory {
 public:
-    static constexpr bool appends = true;
+    static constexpr bool appends() noexcept { return true; }
 
     Result<void> create(File&, std::size_t capacity) {
         KVILT_TRY_BLOCK { pages_ = kvilt::detail::ZeroedPages(capacity); }
@@ -28,7 +28,7 @@ public:
 
     char* data() const noexcept { return pages_.data(); }
 
-    Result<StoredBytes> stored(File& file, std::size_t end) const {
+    static Result<StoredBytes> stored(File& file, std::size_t end) {
         AnonymousMemory copy;
         KVILT_TRY(copy.load(file, end, true));
         const Bytes bytes{copy.data(), end};

@@ -2,6 +2,7 @@
 // docs/formats/log.md
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 
 #include <atomic>
@@ -13,7 +14,7 @@ namespace kvilt::log::detail {
 // `Memory` determines where a segment's bytes live in memory and how they reach the file. It must provide:
 //
 //   static constexpr const char* policy;             the policy's name, for error messages
-//   static constexpr bool appends;                   true if a commit must call append()
+//   bool appends() const                             true if a commit must call append()
 //   Result<void> create(File&, capacity)             sets up memory for a new file of this length
 //   Result<void> load(File&, bytes, bool read_only)  sets up memory for an existing file
 //   void reopen(end)                                 after load(), prepares for appends to resume at `end`
@@ -52,6 +53,7 @@ struct LogSegment {
 
     // Starts an empty segment by writing its header.
     Result<void> begin(const FileHeader& new_header) {
+        KVILT_ASSERT(written.has_value() && !shared); // such files are never recycled
         number = new_header.number;
         end.store(FileHeader::bytes);
         synced_end = 0;
@@ -112,8 +114,8 @@ struct LogSegment {
         if (capacity - at < Frame::header_bytes) return;
         char* const frame = memory.data() + at;
         seal_frame(frame, identity, {number, at}, synced, FrameKind::records, 0);
-        if constexpr (Memory::appends)
-            if (memory.flush(*file)) static_cast<void>(file->write_at(at, {frame, Frame::header_bytes}));
+        if (memory.appends() && memory.flush(*file))
+            static_cast<void>(file->write_at(at, {frame, Frame::header_bytes}));
     }
 
     // Rewrites recovered bytes so that the next sync covers them. After a failed sync, they may exist only as clean
@@ -136,8 +138,10 @@ struct LogSegment {
     Result<void> rewrite_to_new_file(FileSystem& files, std::uint32_t to) {
         std::string fresh_path = path + new_file_suffix;
         KVILT_TRY_ASSIGN(fresh, kvilt::detail::create_temporary(files, fresh_path));
-        KVILT_TRY(fresh->write_at(0, {memory.data(), to}));
-        KVILT_TRY(fresh->sync());
+        auto copied = fresh->write_at(0, {memory.data(), to});
+        if (copied) copied = fresh->sync();
+        if (!copied) remove_if_possible(files, fresh_path); // the disk may be full
+        KVILT_TRY(copied);
         KVILT_TRY(files.rename(fresh_path, path));
         file = std::move(fresh);
         memory.file_replaced(to);

@@ -96,6 +96,7 @@ public:
     // Returns a file of at least `needed` bytes for segment `number`, recycling a spare if one has a suitable size. The
     // caller must call begin() on the result.
     Result<SegmentPtr> take(std::size_t needed, SegmentNumber number) {
+        KVILT_ASSERT(!context_.read_only && number != 0);
         if (auto spare = take_spare(needed, number)) return spare;
         const kvilt::detail::MutexLock creating(creating_); // the worker may be creating the next file
         if (auto spare = take_spare(needed, number)) return spare;
@@ -282,6 +283,7 @@ private:
     }
     Result<void> prepare(Segment& created) {
         KVILT_TRY(created.file->reserve(created.capacity));
+        created.recyclable = created.file->overwrites_in_place(); // otherwise only the first write has its space
         KVILT_TRY(created.memory.create(*created.file, created.capacity));
         KVILT_TRY(created.begin({.number = 0, .identity = context_.identity}));
         return context_.environment.files->sync_directory(context_.directory);

@@ -39,9 +39,12 @@ public:
                 const Frame frame = segment->known_frame(at);
                 KVILT_TRY(visit(frame));
                 at = static_cast<std::uint32_t>(frame.end());
-                if (!context().read_only) KVILT_TRY(segment->rewrite_in_steps(at));
+                if (!context().read_only) {
+                    if (auto done = segment->rewrite_in_steps(at); !done)
+                        KVILT_TRY(tolerate(scan, *segment, std::move(done)));
+                }
             }
-            if (!context().read_only) KVILT_TRY(segment->rewrite(end));
+            if (!context().read_only) KVILT_TRY(tolerate(scan, *segment, segment->rewrite(end)));
         }
         return {};
     }
@@ -52,15 +55,17 @@ public:
         std::vector<SealedSegment> sealed;
         for (const auto& segment : segments_) {
             const std::uint32_t end = segment->end.load(std::memory_order_relaxed);
-            KVILT_TRY(segment->rewrite(end));
-            if (!segment->listed && !scan.recorded) KVILT_TRY(segment->sync());
-            segment->synced_end = end;
+            KVILT_TRY(tolerate(scan, *segment, segment->rewrite(end)));
+            if (!segment->listed && !scan.recorded && segment->written)
+                KVILT_TRY(tolerate(scan, *segment, segment->sync()));
+            if (segment->written) segment->synced_end = end;
             sealed.push_back({segment->number, end});
         }
         if (!scan.recorded) KVILT_TRY(context().environment.files->sync_directory(context().directory));
         if (!sealed.empty()) {
             end_.store(LogPosition{sealed.back().number, sealed.back().end}.packed());
-            synced_.store(end_.load());
+            const kvilt::detail::MutexLock lock(mutex_);
+            advance_synced();
         }
         store_.continue_after(used_bytes());
         return sealed;
@@ -99,12 +104,13 @@ public:
         Segment& segment = *active_;
         const std::uint32_t at = segment.end.load(std::memory_order_relaxed);
         const auto end = static_cast<std::uint32_t>(at + Frame::header_bytes + body_bytes);
+        KVILT_ASSERT(end <= segment.capacity && end % 8 == 0);
+        KVILT_ASSERT(!segment.shared); // another store would see the frame
         char* const frame = segment.memory.data() + at;
         seal_frame(frame, context().identity, {segment.number, at}, synced(), kind, body_bytes);
-        if constexpr (Memory::appends) {
-            auto written = without_throwing([&] { return segment.memory.append(*segment.file, at, end - at); });
-            if (!written) return fail(segment, std::move(written).error());
-        }
+        if (segment.memory.appends())
+            if (auto written = write_out(segment, at, end); !written)
+                return std::unexpected(std::move(written).error());
         segment.end.store(end, std::memory_order_release);
         const LogPosition position{segment.number, end};
         end_.store(position.packed(), std::memory_order_release);
@@ -134,6 +140,7 @@ public:
             return begun;
         }
         const kvilt::detail::MutexLock lock(mutex_);
+        KVILT_ASSERT(next_ > end().number); // a reused number would make stale frames valid
         ended_ = false;
         active_ = &segments_.add(std::move(segment));
         end_.store(LogPosition{next_, FileHeader::bytes}.packed(), std::memory_order_release);
@@ -204,6 +211,7 @@ public:
 
     void roll_back(LogPosition from, const Error& error) noexcept {
         const kvilt::detail::MutexLock lock(mutex_);
+        KVILT_ASSERT(active_ != nullptr && from.number == active_->number && from <= end());
         active_->end.store(from.offset, std::memory_order_release);
         active_->synced_end = std::min(active_->synced_end, from.offset);
         active_->fail(error);
@@ -316,7 +324,7 @@ public:
         std::uint64_t bytes = 0;
         for (const Segment* segment = find_from(0); segment != nullptr; segment = find_from(segment->number + 1)) {
             KVILT_TRY_ASSIGN(stored, segment->stored(*context().environment.files));
-            if (Memory::appends) KVILT_TRY(verify_frames({segment->number, 0}));
+            if (segment->memory.appends()) KVILT_TRY(verify_frames({segment->number, 0}));
             if (stored.bytes.empty()) continue; // nothing has been written to the file yet
             const FrameRun run = frames_from_start(stored.bytes, context().identity, segment->number);
             if (!FileHeader::read(stored.bytes, "log") || run.end != stored.bytes.size())
@@ -376,6 +384,19 @@ protected: // for WithHistory
         const kvilt::detail::MutexLock lock(mutex_);
         segment.fail(error);
         return std::unexpected(std::move(error));
+    }
+
+    [[gnu::noinline]] Result<void> write_out(Segment& segment, std::uint32_t from, std::uint32_t to) noexcept {
+        auto written = without_throwing([&] { return segment.memory.append(*segment.file, from, to - from); });
+        if (!written) return fail(segment, std::move(written).error());
+        return {};
+    }
+
+    // Passes on the result of writing a recovered segment, or marks the segment as failed if the scan tolerates that.
+    static Result<void> tolerate(const LogScan& scan, Segment& segment, Result<void> written) {
+        if (written || written.error() != Errc::full || !scan.tolerates_full_disk) return written;
+        segment.fail(written.error());
+        return {};
     }
 
     void note_sync(std::size_t bytes) noexcept KVILT_REQUIRES(syncing_) {
@@ -439,7 +460,7 @@ protected: // for WithHistory
 
     // Writes out buffered bytes before the next segment starts. On failure, they stay in the buffer.
     Result<void> flush_active() {
-        if (active_ == nullptr || !Memory::appends || has_failed(*active_)) return {};
+        if (active_ == nullptr || !active_->memory.appends() || has_failed(*active_)) return {};
         return without_throwing([this] { return active_->memory.flush(*active_->file); });
     }
 

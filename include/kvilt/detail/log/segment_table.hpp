@@ -2,6 +2,7 @@
 // docs/policies/log.md
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/log/concept.hpp>
 
 #include <algorithm>
@@ -75,6 +76,7 @@ public:
 
     // The table must not already contain a segment with this number.
     Segment& add(Pointer segment) {
+        KVILT_ASSERT(find(segment->number) == nullptr);
         const auto place = segments_.begin() + static_cast<std::ptrdiff_t>(place_of(segment->number));
         return **segments_.insert(place, std::move(segment));
     }

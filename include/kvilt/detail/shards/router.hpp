@@ -240,6 +240,7 @@ public:
         requires P::durable
     {
         const auto entered = exclusive_use_.enter();
+        KVILT_TRY(resume_after_full_disk());
         KVILT_TRY(make_durable());
         return check_present();
     }
@@ -274,6 +275,7 @@ public:
     }
     Result<void> close() {
         stop_expiry();
+        static_cast<void>(resume_after_full_disk()); // a shard that stays read-only reports that below
         auto closed = each([](Engine& shard) { return shard.close(); });
         if (closed) closed = check_present();
         if constexpr (expires) shards_.front()->expiry().settle_clock();
@@ -399,6 +401,33 @@ private:
         return {};
     }
 
+    void reclaim_space([[maybe_unused]] std::size_t wanted_bytes) override {
+        if constexpr (P::tables && P::durable)
+            for (auto& shard : shards_) shard->maintenance().reclaim_for_other_shard(wanted_bytes);
+    }
+
+    // No shard accepts writes until every log has been rewritten, because any of them may hold a part of a failed batch
+    // (see invariant 4 of BatchWriter).
+    Result<void> resume_after_full_disk() override {
+        if constexpr (P::durable) {
+            const std::lock_guard resuming(resuming_);
+            bool is_due = false;
+            for (auto& shard : shards_) is_due = is_due || shard->state().resumes_by_itself();
+            if (!is_due) return {};
+            for (auto& shard : shards_) {
+                if (!shard->state().health.failed_for_space()) KVILT_TRY(shard->state().health.check_no_failure());
+                KVILT_TRY(engine::prepare_to_resume(shard->state()));
+            }
+            poison_all({Errc::full, ENOSPC, "write"});
+            for (auto& shard : shards_) {
+                const kvilt::detail::MutexLock lock(shard->state().maintainer);
+                KVILT_TRY(engine::rewrite_log(shard->state(), shard->writer()));
+            }
+            for (auto& shard : shards_) shard->state().health.clear_failure();
+        }
+        return {};
+    }
+
     // Checks that the directories of the store and of every shard still exist.
     Result<void> check_present() {
         Result<void> there;
@@ -425,7 +454,10 @@ private:
     Result<void> begin_range_tombstones(const Batch& batch) {
         if constexpr (P::erases_ranges && P::on_disk)
             if (batch.erases_ranges())
-                for (auto& shard : shards_) KVILT_TRY(engine::begin_range_tombstones(shard->state()));
+                for (auto& shard : shards_) {
+                    KVILT_TRY(shard->resume_if_disk_was_full());
+                    KVILT_TRY(engine::begin_range_tombstones(shard->state()));
+                }
         return {};
     }
     std::vector<Part> split(const Batch& batch) const {
@@ -451,6 +483,7 @@ private:
     [[no_unique_address]] kvilt::detail::ExclusiveUse<typename P::Threads> exclusive_use_{}; // shared by all shards
     std::vector<std::unique_ptr<Engine>> shards_;
     BatchWriter<P> batches_{shards_};
+    typename P::Threads::Mutex resuming_{}; // acquired before any lock of a shard
 };
 
 } // namespace kvilt::cluster

@@ -36,6 +36,7 @@ public:
     Result<std::vector<std::unique_ptr<Engine>>> open(const NodeList& nodes) {
         KVILT_TRY_ASSIGN(known, engine::open_store_directory(disk_, options_));
         engine::EngineOptions<P> each = engine::options_per_shard(options_, nodes.size());
+        each.shards = nodes.size();
         each.create = !known;
         each.error_if_exists = false; // an interrupted creation leaves empty shards behind
         for (std::size_t shard = 0; shard < nodes.size(); ++shard) KVILT_TRY(owner_of(nodes, shard).check());
@@ -58,6 +59,10 @@ public:
             KVILT_TRY_ASSIGN(state, shard.recovery.finish());
             states.push_back(std::move(state));
         }
+        // A shard that had no room to finish may still hold a part of a dropped batch, so the others must wait for it.
+        for (const auto& state : states)
+            if (state->health.failed_for_space())
+                for (const auto& other : states) other->health.reject_writes(state->health.check_no_failure().error());
         std::vector<std::unique_ptr<Engine>> engines;
         for (auto& state : states) engines.push_back(std::make_unique<Engine>(std::move(state)));
         if (!known) KVILT_TRY(create_manifest());

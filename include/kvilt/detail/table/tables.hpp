@@ -12,6 +12,7 @@
 #include <kvilt/table/options.hpp>
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -81,6 +82,8 @@ public:
     using Cursor = RunCursor<Reader>;
     static constexpr bool stable_values = Reader::stable_values;
     using Job = CompactionJob<Directory>;
+    // Tells whether a durable record outside the SSTables hides this one from every reader. May be empty.
+    using Superseded = std::function<bool(const Record&)>;
 
     [[gnu::noinline]] static Result<std::unique_ptr<Tables>> open(const TableContext& context, const Options& options,
                                                                   std::vector<TableFile> live) {
@@ -173,15 +176,15 @@ public:
     template <class Source>
     std::unique_ptr<Flush<Source>> plan_flush(Source source, const Snapshots& snapshots,
                                               RangeTombstonesPtr erased = nullptr) {
-        return std::make_unique<Flush<Source>>(directory_, *current_, std::move(source), options_.file_bytes_max,
-                                               snapshots, std::move(erased));
+        return std::make_unique<Flush<Source>>(directory_, *current_, std::move(source), file_bytes_max_, snapshots,
+                                               std::move(erased));
     }
 
     // Runs a whole flush. A failed flush changes nothing and leaves no files behind. An empty source yields an empty
     // edit.
     template <class Source>
     Result<TableEdit> flush(Source& source, const Snapshots& snapshots) {
-        Flush<Source&> job(directory_, *current_, source, options_.file_bytes_max, snapshots);
+        Flush<Source&> job(directory_, *current_, source, file_bytes_max_, snapshots);
         KVILT_TRY(job.step(~std::size_t{0}));
         return job.edit();
     }
@@ -198,7 +201,7 @@ public:
         }
         if (!plan && erased != nullptr) plan = pick_erased(version, *erased);
         if (!plan) return nullptr;
-        auto job = std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
+        auto job = std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
         last_full_compaction_ =
             everything ? FullCompaction{job->run(), job->last_input(), snapshots} : FullCompaction{};
         return job;
@@ -206,10 +209,10 @@ public:
 
     [[gnu::noinline]] std::unique_ptr<Job> plan_small_files(const Version& version, const Snapshots& snapshots,
                                                             const RangeTombstonesPtr& erased = nullptr) {
-        const auto plan = version.picker(limits_).pick_small_files(options_.file_bytes_max / 4);
+        const auto plan = version.picker(limits_).pick_small_files(file_bytes_max_ / 4);
         if (!plan) return nullptr;
         last_full_compaction_ = {};
-        return std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
+        return std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
     }
 
     // Scores the current Version; see CompactionPicker::space_score(). Sampling costs many device reads if the runs
@@ -227,7 +230,31 @@ public:
         if (version.runs() < 2) return nullptr;
         last_full_compaction_ = {};
         return std::make_unique<Job>(directory_, version, version.picker(limits_).pick_into_oldest_run(),
-                                     options_.file_bytes_max, snapshots, erased);
+                                     file_bytes_max_, snapshots, erased);
+    }
+
+    // Whether overwritten records take more than `bytes`. Samples as rarely as space_score() does.
+    [[gnu::noinline]] bool garbage_exceeds(std::uint64_t bytes) {
+        if (current_->runs() < 2 || garbage_bytes_max_ <= bytes) return false;
+        std::uint64_t upper_bytes = 0;
+        for (std::size_t at = 0; at < current_->bounds(current_->runs() - 1).begin; ++at)
+            upper_bytes += current_->files()[at].bytes;
+        if (upper_bytes <= bytes) return false;
+        if (unsampled_bytes_ > garbage_bytes_max_ / 4) {
+            garbage_bytes_max_ = estimate_garbage_bytes(*current_);
+            unsampled_bytes_ = 0;
+        }
+        return garbage_bytes_max_ > bytes;
+    }
+    [[gnu::cold]] std::unique_ptr<Job> plan_partial_merge(const Version& version, const Snapshots& snapshots,
+                                                          std::uint64_t bytes_max, const RangeTombstonesPtr& erased) {
+        const auto plan = version.picker(limits_).pick_partial_merge(bytes_max);
+        if (!plan) return nullptr;
+        last_full_compaction_ = {};
+        return std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
+    }
+    void limit_file_bytes(std::uint64_t bytes) noexcept {
+        file_bytes_max_ = std::min<std::uint64_t>(bytes, options_.file_bytes_max);
     }
 
     std::uint64_t merge_after_reads() const noexcept { return options_.merge_after_reads; }
@@ -238,18 +265,19 @@ public:
         const auto plan = version.picker(limits_).pick_for_reads(reads);
         if (!plan) return nullptr;
         last_full_compaction_ = {};
-        return std::make_unique<Job>(directory_, version, *plan, options_.file_bytes_max, snapshots, erased);
+        return std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
     }
 
     // Rewrites one file of the current Version without its obsolete records, including those that a newer run shadows.
     // Unlike a merge, this moves no records between runs, so it needs disk space only for what is left of the file.
     // Returns an empty edit if the file is gone or has nothing to drop. A failed call leaves no files behind.
     [[gnu::noinline, gnu::cold]] Result<TableEdit> purge(std::uint64_t number, const Snapshots& snapshots,
-                                                         const RangeTombstonesPtr& erased) {
+                                                         const RangeTombstonesPtr& erased,
+                                                         const Superseded& superseded = {}) {
         last_full_compaction_ = {};
         for (std::size_t run = 0; run < current_->runs(); ++run)
             for (const OpenFile<Reader>& file : current_->files_of(run))
-                if (file.reader->file().number == number) return purge_file(run, file, snapshots, erased);
+                if (file.reader->file().number == number) return purge_file(run, file, snapshots, erased, superseded);
         return TableEdit();
     }
     // Whether purge() may be able to drop a record of this file that lies in `range`. Reads only that range.
@@ -260,6 +288,16 @@ public:
             for (const OpenFile<Reader>& file : current_->files_of(run))
                 if (file.reader->file().number == number) return has_garbage_in(run, file, range, snapshots, erased);
         return false;
+    }
+    // Estimates the share of this file, from 0 to 1, that purge() would drop.
+    [[gnu::noinline, gnu::cold]] double garbage_share(std::uint64_t number, const Snapshots& snapshots,
+                                                      const RangeTombstonesPtr& erased,
+                                                      const Superseded& superseded) const {
+        for (std::size_t run = 0; run < current_->runs(); ++run)
+            for (const OpenFile<Reader>& file : current_->files_of(run))
+                if (file.reader->file().number == number)
+                    return sample_garbage(run, file, snapshots, erased, superseded);
+        return 0;
     }
     std::uint64_t largest_file_bytes(const Version& version) const noexcept {
         std::uint64_t bytes = 0;
@@ -423,19 +461,60 @@ private:
         return false;
     }
 
-    // A key is dropped only if every reader finds it in a newer run, and a tombstone only if no older run has its key.
+    // Samples short stretches instead of single records, which could all miss a regular pattern of erased keys. An
+    // unreadable record counts as live.
+    double sample_garbage(std::size_t run, const OpenFile<Reader>& file, const Snapshots& snapshots,
+                          const RangeTombstonesPtr& erased, const Superseded& superseded) const {
+        constexpr std::uint64_t stretches = 16;
+        constexpr int stretch_records = 8;
+        const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
+        double all_bytes = 1;
+        double garbage_bytes = 0;
+        Cursor cursor({&file, 1}, reads::CacheUse::bypass);
+        for (std::uint64_t at = 0; at < stretches; ++at) {
+            cursor.seek(at == 0 ? Bytes() : file.reader->key_near(file.reader->file().bytes * at / stretches));
+            std::optional<std::string> settled; // the last key with a version that every reader sees
+            for (int n = 0; n < stretch_records && cursor.valid(); ++n, cursor.next()) {
+                const Record& record = cursor.record();
+                bool is_dead = record.cell.kind == Kind::tombstone;
+                if constexpr (Retention::expires)
+                    is_dead |= DeadlineStamp::read(record.cell) <= snapshots.expired_until;
+                Found older;
+                const bool is_garbage = settled == record.key ||
+                                        (erased && erased->hides(record.key, record.sequence, sequence_max)) ||
+                                        current_->contains_above(run, record.key, oldest).value_or(false) ||
+                                        (superseded && superseded(record)) ||
+                                        (is_dead && record.sequence <= oldest &&
+                                         !current_->find_below(run, record.key, older).value_or(true));
+                if (record.sequence <= oldest) settled = record.key;
+                const auto bytes = static_cast<double>(LogRecord::bytes_for(record));
+                all_bytes += bytes;
+                if (is_garbage) garbage_bytes += bytes;
+            }
+        }
+        return garbage_bytes / all_bytes;
+    }
+
+    // A purge splits a file only if the disk has become too small for its size.
+    std::uint64_t purged_file_bytes_max() const noexcept {
+        return file_bytes_max_ < options_.file_bytes_max ? 2 * file_bytes_max_ : ~std::uint64_t{0};
+    }
+
+    // A key is dropped only if every reader finds it in a newer run or a memtable, and a tombstone only if no older run
+    // has its key.
     Result<TableEdit> purge_file(std::size_t run, const OpenFile<Reader>& file, const Snapshots& snapshots,
-                                 const RangeTombstonesPtr& erased) {
+                                 const RangeTombstonesPtr& erased, const Superseded& superseded) {
         const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
         const TableFile& input = file.reader->file();
         bool has_garbage =
             input.tombstones != 0 || !file.reader->single_version() || (erased && any_may_cover(*erased, input));
         if constexpr (Retention::expires) has_garbage |= input.deadlines.any_expired(snapshots.expired_until);
-        RunWriter<Directory> writer(directory_, file.level, file.run, ~std::uint64_t{0}, snapshots, {*current_, run},
-                                    erased);
+        RunWriter<Directory> writer(directory_, file.level, file.run, purged_file_bytes_max(), snapshots,
+                                    {*current_, run}, erased);
         Cursor cursor({&file, 1}, reads::CacheUse::bypass);
         for (cursor.seek_first(); cursor.valid();) {
-            KVILT_TRY_ASSIGN(shadowed, current_->contains_above(run, cursor.record().key, oldest));
+            KVILT_TRY_ASSIGN(is_above, current_->contains_above(run, cursor.record().key, oldest));
+            const bool shadowed = is_above || (superseded && superseded(cursor.record()));
             if (shadowed && !std::exchange(has_garbage, true)) {
                 cursor.seek_first(); // the file is worth rewriting after all, so start over
                 continue;
@@ -472,6 +551,7 @@ private:
     }
 
     Options options_;
+    std::uint64_t file_bytes_max_ = options_.file_bytes_max; // see limit_file_bytes()
     LevelLimits limits_;
     Directory directory_;
     const Version* current_ = nullptr;

@@ -192,9 +192,11 @@ private:
         ++refusals_;
         Store& store = harness.store();
         if (std::string violation = harness.settle_failed_write(); !violation.empty()) return violation;
-        if (std::string violation = check_refusal(harness, fault); !violation.empty()) return violation;
+        // On a disk that is really full, every write tries to resume the store instead of being refused.
+        const bool refuses = world.files().free_bytes("/") == memory::unlimited;
+        if (std::string violation = refuses ? check_refusal(harness, fault) : ""; !violation.empty()) return violation;
         if constexpr (Harness::has_log)
-            if (action.kind == Action::Kind::sync && store.sync())
+            if (refuses && action.kind == Action::Kind::sync && store.sync())
                 return "a sync succeeds after an earlier sync failed";
         clear_fault();
         if (auto resumed = store.resume(); !resumed) return "resume fails: " + resumed.error().message();

@@ -24,13 +24,11 @@ Result<void> begin_range_tombstones(State<P>& state) {
     ManifestState next = state.manifest().state();
     next.formats.emplace_back(range_tombstone_format, "1");
     auto written = state.manifest().rewrite(next);
-    if constexpr (P::tables && P::durable)
+    if constexpr (P::durable)
         if (!written && written.error() == Errc::full && state.options.reserve_users == nullptr) {
-            {
-                const detail::MutexLock writing(state.writer);
-                state.reserved_space.shrink(state.reserved_space.bytes() / 2, state.disk, *state.log);
-            }
-            written = state.manifest().rewrite(next);
+            const detail::MutexLock writing(state.writer);
+            ReservedSpace::remove_spares(*state.log);
+            written = state.reserved_space.rewrite_manifest(next, state.disk);
         }
     KVILT_TRY(written);
     state.options.formats.emplace_back(range_tombstone_format, "1");

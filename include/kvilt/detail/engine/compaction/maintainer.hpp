@@ -1,13 +1,16 @@
 // Flushes frozen memtables to SSTables, and runs compactions.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/compaction/erased_ranges.hpp>
 #include <kvilt/detail/engine/compaction/flush_source.hpp>
 #include <kvilt/detail/engine/write/writer.hpp>
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -41,6 +44,8 @@ public:
         [[maybe_unused]] TaskTimer<P> timer(state_, Task::flush);
         if (!flush_) {
             flushing_ = oldest_frozen();
+            KVILT_ASSERT(flushing_ != nullptr);
+            measure_space();
             // The flush makes this shard's part of a cross-shard batch durable, so the other parts must be durable
             // first.
             if (flushing_->has_parts && state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
@@ -63,6 +68,7 @@ public:
                               flushing_));
         timer.finish([&] { return flush->edit().bytes_written(); });
         flushing_ = nullptr;
+        if (state_.counters.flushes.load() % 4 == 0) merges_without_room_ = std::min(merges_without_room_, 1U);
         erased_ranges_.examine_again();
         restart_read_count();
         state_.counters.flushes.fetch_add(1, std::memory_order_relaxed);
@@ -82,6 +88,7 @@ public:
         if (!job_) {
             KVILT_TRY(drop_erased_files());
             job_ = state_.tables->plan(current(), state_.snapshots.list(), everything, erased_ranges_.droppable());
+            if (job_ && merges_without_room_ != 0 && !everything) fit_job_to_disk();
         }
         if (!job_) return false;
         [[maybe_unused]] TaskTimer<P> timer(state_, Task::compaction);
@@ -99,7 +106,10 @@ public:
         timer.finish([&] { return job->bytes_written(); });
         restart_read_count();
         space_merge_started_ = false;
+        merges_without_room_ = 0;
         state_.counters.compactions.fetch_add(1, std::memory_order_relaxed);
+        job.reset(); // it keeps its inputs on disk
+        measure_space();
         KVILT_TRY(drop_erased_files());
         return true;
     }
@@ -139,63 +149,70 @@ public:
         return drop_erased_files();
     }
 
-    // Reclaims space on a disk that has no room for a merge, and then makes room for an erase that is waiting, if any.
-    // Returns Errc::full if a memtable or file could not be processed or, with `for_erase`, if that erase has no room.
+    // Measures the free space, which it returns, and adapts the size of new SSTables to it.
+    std::size_t measure_space() KVILT_REQUIRES(maintainer_lock) {
+        if constexpr (P::durable) {
+            const std::size_t free = state_.space.measure(table_bytes() + state_.log->disk_bytes());
+            state_.tables->limit_file_bytes(state_.space.table_bytes_max());
+            return free;
+        }
+        return SpaceManager::unlimited;
+    }
+
+    // Whether overwritten records take more of the disk than is free, so that merging them away cannot wait.
+    bool garbage_crowds_disk() KVILT_REQUIRES(maintainer_lock) {
+        if constexpr (P::durable) return !job_ && !space_merge_started_ && merge_frees(state_.space.free_share_bytes());
+        return false;
+    }
+
+    // Reclaims space on a disk that may have no room for a merge, while all writes wait. With `wanted_bytes`, it takes
+    // the cheapest steps first and stops once that much is free. Otherwise it drops every obsolete record. Returns
+    // Errc::full if a memtable or file could not be processed.
     //
-    // 1. Every step either flushes one memtable or purges one SSTable, and frees its input before the next step starts.
-    //    The headroom that puts leave (see Writer) is therefore enough for all of them.
+    // 1. Without a merge, each step flushes one memtable or purges one SSTable, and frees its input before the next
+    // step starts.
+    //    The headroom that puts leave (see SpaceManager) is therefore enough for all of them.
     // 2. A step that does not fit is skipped, and retried if other steps have freed space.
-    // 3. The WAL is synced first. Its range tombstones are then durable and can free space without a flush, which
+    // 3. The WAL is synced first. Its erases and overwrites are then durable and can free space without a flush, which
     //    matters if another program has taken the headroom.
     // 4. Each step is one manifest edit that changes the result of no read, so a crash may happen at any point.
     //
     // docs/decisions/0074-headroom-for-a-full-disk.md
     KVILT_REQUIRES(maintainer_lock)
     KVILT_EXCLUDES(writer_lock)
-    Result<void> reclaim_space(Writer<P>& writer, bool for_erase = false)
+    Result<void> reclaim_space(Writer<P>& writer, std::optional<std::size_t> wanted_bytes = {})
         requires P::durable
     {
-        abandon();
-        Result<void> done = sync_range_tombstones();
-        for (bool again = done.has_value(); again;) {
-            release_space(writer);
-            done = flush_memtables(writer);
-            if (!may_continue(done)) break;
-            const std::size_t bytes_before = table_bytes();
-            if (auto purged = purge_files(writer, done.has_value()); !purged) done = std::move(purged);
-            if (done || !may_continue(done)) break;
-            again = table_bytes() < bytes_before;
-            if constexpr (requires { state_.log->drop_history(); }) again = again || state_.log->drop_history();
+        detail::UniqueLock lock(state_.writer);
+        state_.space.begin_reclaiming();
+        lock.unlock();
+        Result<void> done = state_.health.check_writable();
+        if (done && !has_free(wanted_bytes) && !(wanted_bytes && futile_ == circumstances())) {
+            if (wanted_bytes) done = merge_until(*wanted_bytes);
+            if (may_continue(done) && !has_free(wanted_bytes)) {
+                const bool has_many_runs = wanted_bytes && state_.tables->stats(current()).runs > 12;
+                done = flush_and_purge(writer, has_many_runs ? SpaceManager::unlimited : wanted_bytes);
+                if (done && has_many_runs) done = merge_in_parts();
+            }
         }
-        const bool only_lacks_space = may_continue(done);
-        const detail::MutexLock lock(state_.writer);
-        auto ended = writer.end_reclaiming();
-        return for_erase && only_lacks_space ? ended : done;
+        lock.lock();
+        state_.space.end_reclaiming(writer.usage());
+        lock.unlock();
+        futile_ = has_free(wanted_bytes) ? Circumstances() : circumstances();
+        return done;
     }
 
-    // Runs for a writer that found the device full. An erase needs space to be reclaimed. A put only needs the running
-    // jobs to release their inputs or outputs, so it advances the compaction to its next edit and runs the flushes.
-    KVILT_REQUIRES(maintainer_lock)
-    KVILT_EXCLUDES(writer_lock)
-    Result<void> serve_waiting_writes(Writer<P>& writer)
-        requires P::durable
-    {
+    // Deletes the files that nothing uses any more, and returns whether `bytes` are then known to be free.
+    [[gnu::cold]] bool has_free(std::optional<std::size_t> bytes) KVILT_REQUIRES(maintainer_lock)
+        KVILT_EXCLUDES(writer_lock) {
+        state_.epochs.collect();
         {
-            detail::UniqueLock lock(state_.writer);
-            if (writer.erase_is_waiting()) {
-                lock.unlock();
-                return reclaim_space(writer, true);
-            }
-            KVILT_TRY(writer.end_reclaiming()); // in case an exception has interrupted reclaim_space()
-            if (!writer.put_is_waiting()) return {};
+            const detail::MutexLock lock(state_.writer);
+            state_.free_ready();
+            ReservedSpace::remove_spares(*state_.log);
         }
-        for (const auto* const before = &current(); job_ && &current() == before;)
-            if (auto worked = compact_slice(slice_bytes); !worked && worked.error() != Errc::full)
-                return std::unexpected(std::move(worked).error());
-        auto flushed = flush_all();
-        if (!flushed && flushed.error() == Errc::full) flushed = writer.note_flush_failed(std::move(flushed).error());
-        writer.note_jobs_finished();
-        return flushed;
+        const std::size_t free = measure_space();
+        return bytes && *bytes != SpaceManager::unlimited && free >= *bytes;
     }
 
     // Compacts while the store is being opened, because a short-lived process abandons every compaction that it starts.
@@ -236,12 +253,12 @@ public:
         return space_merge_started_ && !job_ ? 0 : state_.tables->space_score(idle);
     }
 
-    // Starts merging all runs into the oldest if no compaction is running and the space amplification goal is exceeded.
-    // Returns whether it started a job.
+    // Starts merging all runs into the oldest if no compaction is running and the space amplification goal is exceeded,
+    // or garbage_crowds_disk(). Returns whether it started a job.
     Result<bool> compact_for_space(bool idle) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        if (job_ || space_score(idle) <= 1) return false;
+        if (job_ || (space_score(idle) <= 1 && !garbage_crowds_disk())) return false;
         KVILT_TRY(drop_erased_files()); // much cheaper, and may be enough
-        if (space_score(idle) <= 1) return false;
+        if (space_score(idle) <= 1 && !garbage_crowds_disk()) return false;
         job_ = state_.tables->plan_for_space(current(), state_.snapshots.list(), erased_ranges_.droppable());
         space_merge_started_ = job_ != nullptr;
         return space_merge_started_;
@@ -305,6 +322,41 @@ private:
     static constexpr std::size_t spare_bytes_min = 1 << 20;
 
     using Tables = typename TablesOf<P>::type;
+    using Superseded = std::function<bool(const Record&)>;
+
+    // Everything that determines whether space can be reclaimed. While it stays the same, a program that retries a
+    // rejected put does not repeat the work.
+    struct Circumstances {
+        Sequence published = 0;
+        Sequence oldest_snapshot = 0;
+        std::size_t free_bytes = 0;
+        std::int64_t second = -1; // records expire, and other snapshots end
+        bool operator==(const Circumstances&) const = default;
+    };
+    Circumstances circumstances() const {
+        return {state_.published.load(), state_.snapshots.oldest(), state_.space.free_share_bytes(),
+                state_.disk.environment.clock->monotonic_time() / 1s};
+    }
+
+    // Whether merging all runs would free more than `bytes`, and enough to be worth rewriting the store.
+    bool merge_frees(std::size_t bytes) KVILT_REQUIRES(maintainer_lock) {
+        return state_.tables->garbage_exceeds(bytes) && state_.tables->garbage_exceeds(table_bytes() / 8);
+    }
+
+    // Called for a new job after a compaction had no room. Merging the runs a part at a time still keeps their number
+    // down, and needs room for only twice that part. If it fails too, nothing is tried until the disk has more room or
+    // a few more memtables have been flushed.
+    [[gnu::cold]] void fit_job_to_disk() KVILT_REQUIRES(maintainer_lock) {
+        const std::size_t free = measure_space();
+        if (free / 2 > table_bytes()) return;
+        if (merges_without_room_ > 1 && free <= free_at_last_merge_ + free_at_last_merge_ / 4) return job_.reset();
+        free_at_last_merge_ = free;
+        // Each part rewrites the oldest run, so small parts are worth it only once reads suffer.
+        if (free < table_bytes() / 3 && state_.tables->stats(current()).runs <= 32) return;
+        auto part =
+            state_.tables->plan_partial_merge(current(), state_.snapshots.list(), free / 3, erased_ranges_.droppable());
+        if (part) job_ = std::move(part);
+    }
 
     bool compaction_overdue() const KVILT_REQUIRES(maintainer_lock) {
         return state_.manifest().state().most_runs_in_a_level() > 12; // LevelDB's level-0 stop-writes trigger
@@ -316,6 +368,7 @@ private:
     [[gnu::cold]] std::unexpected<Error> compaction_failed(Error error) KVILT_REQUIRES(maintainer_lock) {
         constexpr std::uint64_t debt_memtables_max = 16;
         const std::uint64_t debt = state_.tables->debt_bytes(current()) / state_.options.memtable.bytes_max;
+        if (error == Errc::full) ++merges_without_room_;
         if (error != Errc::full && debt >= debt_memtables_max) state_.health.note_damage(error);
         return state_.health.note_if_damage(std::move(error));
     }
@@ -350,13 +403,57 @@ private:
         return state_.health.healthy() && (done || done.error() == Errc::full);
     }
 
-    void release_space(Writer<P>& writer) KVILT_EXCLUDES(writer_lock) {
+    // Deletes the reserve and every unused file.
+    void release_space() KVILT_EXCLUDES(writer_lock) {
+        KVILT_ASSERT(state_.space.state() == SpaceState::reclaiming); // otherwise writes would take the space
         state_.epochs.collect();
         const detail::MutexLock lock(state_.writer);
-        writer.release_space();
+        state_.free_ready();
+        state_.reserved_space.shrink(0, state_.disk, *state_.log);
     }
 
-    [[gnu::cold]] Result<void> sync_range_tombstones() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+    // Runs the pending flushes, the running compaction and a merge of all runs, until `wanted_bytes` are free.
+    [[gnu::cold]] Result<void> merge_until(std::size_t wanted_bytes) KVILT_REQUIRES(maintainer_lock)
+        KVILT_EXCLUDES(writer_lock) {
+        for (bool has_planned = false;; has_planned = true) {
+            if (auto flushed = flush_all(); !may_continue(flushed)) return flushed;
+            while (!has_free(wanted_bytes) && job_) KVILT_TRY(compact_slice(slice_bytes));
+            if (has_planned || job_ || has_free(wanted_bytes) || !merge_frees(0)) return {};
+            job_ = state_.tables->plan_for_space(current(), state_.snapshots.list(), erased_ranges_.droppable());
+        }
+    }
+
+    // Refills the oldest run after purges have thinned it out, if that takes only a few passes. Later merges then
+    // replace its records instead of adding to them, and so fit in the headroom.
+    [[gnu::cold]] Result<void> merge_in_parts() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        for (std::size_t free = measure_space(); free >= table_bytes() / 3; free = measure_space()) {
+            const std::size_t part_bytes = free / 9 * 8 > table_bytes() ? free : free / 3;
+            job_ = state_.tables->plan_partial_merge(current(), state_.snapshots.list(), part_bytes,
+                                                     erased_ranges_.droppable());
+            if (!job_) break;
+            while (job_) KVILT_TRY(compact_slice(slice_bytes));
+        }
+        return {};
+    }
+
+    [[gnu::cold]] Result<void> flush_and_purge(Writer<P>& writer, std::optional<std::size_t> wanted_bytes)
+        KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        abandon();
+        Result<void> done = sync_memtables();
+        for (bool again = done.has_value(); again;) {
+            release_space();
+            done = flush_memtables(writer);
+            if (!may_continue(done)) break;
+            const std::size_t bytes_before = table_bytes();
+            if (auto purged = purge_files(wanted_bytes); !purged) done = std::move(purged);
+            if (done || !may_continue(done)) break;
+            again = table_bytes() < bytes_before;
+            if constexpr (requires { state_.log->drop_history(); }) again = again || state_.log->drop_history();
+        }
+        return done;
+    }
+
+    [[gnu::cold]] Result<void> sync_memtables() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         KVILT_TRY(state_.health.check_writable());
         const Sequence published = state_.published.load();
         if (state_.shard_group != nullptr) {
@@ -374,7 +471,7 @@ private:
         for (bool froze = false;; froze = true) {
             for (std::size_t left = frozen_count(); left > 0; --left) {
                 KVILT_TRY(flush_oldest());
-                release_space(writer);
+                release_space();
             }
             if (froze) return {};
             const detail::MutexLock lock(state_.writer);
@@ -383,8 +480,8 @@ private:
     }
 
     // Purges the oldest runs first, so that the tombstones in newer runs have nothing left to hide when their turn
-    // comes. If `flushes` is true, also flushes the memtables that are frozen in the meantime.
-    [[gnu::cold]] Result<void> purge_files(Writer<P>& writer, bool flushes) KVILT_REQUIRES(maintainer_lock)
+    // comes. With `wanted_bytes`, it starts with the files that are mostly garbage, and skips those with hardly any.
+    [[gnu::cold]] Result<void> purge_files(std::optional<std::size_t> wanted_bytes) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
         const auto& in_manifest = state_.manifest().state().range_tombstones;
         const RangeTombstonesPtr erased =
@@ -392,23 +489,42 @@ private:
         if (erased != nullptr) // no tombstone is removed here, because some may still cover records in a memtable
             if (auto found = state_.tables->find_erased(current(), *erased); !found.files.empty())
                 KVILT_TRY(commit_edit({.tables = {.added = {}, .removed = std::move(found.files)}}, nullptr));
+        const Superseded superseded = [this, until = std::min(synced_, state_.snapshots.oldest())](
+                                          const Record& record) { return is_superseded(record, until); };
         Result<void> done;
-        const std::vector<TableFile> files = state_.tables->files(current());
-        for (std::size_t at = files.size(); at-- > 0;) {
-            release_space(writer);
-            auto step = purge(files[at].number, erased);
-            if (step && flushes && done) step = flush_all();
-            if (!may_continue(step)) return step;
-            if (!step) done = std::move(step);
+        for (const double share_min : {0.5, 0.125, 0.0}) {
+            const std::vector<TableFile> files = state_.tables->files(current());
+            for (std::size_t at = files.size(); at-- > 0 && !has_free(wanted_bytes);) {
+                const std::uint64_t number = files[at].number;
+                if (wanted_bytes &&
+                    state_.tables->garbage_share(number, state_.snapshots.list(), erased, superseded) <= share_min)
+                    continue;
+                auto step = purge(number, erased, superseded);
+                if (!may_continue(step)) return step;
+                if (!step) done = std::move(step);
+            }
+            if (!wanted_bytes) break;
         }
         KVILT_TRY(drop_erased_files());
-        release_space(writer);
+        release_space();
         return done;
     }
 
-    Result<void> purge(std::uint64_t number, const RangeTombstonesPtr& erased) KVILT_REQUIRES(maintainer_lock)
-        KVILT_EXCLUDES(writer_lock) {
-        auto edit = state_.tables->purge(number, state_.snapshots.list(), erased);
+    // Whether a memtable has a newer version of the record, with a sequence of at most `until`.
+    bool is_superseded(const Record& record, Sequence until) const {
+        const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
+        const SuperVersion<P>& view = state_.current_view();
+        for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
+            if (const LogRecord* const newest = memtable->index.find(record.key))
+                if (const Sequence sequence = newest->sequence(); sequence > record.sequence && sequence <= until)
+                    return true;
+        return false;
+    }
+
+    Result<void> purge(std::uint64_t number, const RangeTombstonesPtr& erased, const Superseded& superseded = {})
+        KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        KVILT_ASSERT(!job_); // a purge could remove its inputs
+        auto edit = state_.tables->purge(number, state_.snapshots.list(), erased, superseded);
         if (!edit) return compaction_failed(std::move(edit).error());
         return edit->empty() ? Result<void>() : commit_edit({.tables = std::move(*edit)}, nullptr);
     }
@@ -445,6 +561,8 @@ private:
     // step cannot fail. `flushed` is the memtable that the edit flushes, or null.
     Result<void> commit_edit(ManifestEdit edit, MemTableInstance<P>* flushed) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
+        KVILT_ASSERT(!state_.options.read_only);
+        KVILT_ASSERT(!edit.sequence || *edit.sequence <= state_.published.load());
         auto prepared = state_.tables->prepare(edit.tables);
         auto next = std::make_unique<SuperVersion<P>>();
         state_.prepare_to_free(flushed == nullptr ? std::vector<SegmentNumber>() : flushed->segments, 3);
@@ -456,12 +574,13 @@ private:
         return {};
     }
 
-    // A store that is large enough for reclaim_space() has to accept erases on a full disk. It therefore stays writable
+    // A store that keeps headroom has to accept erases on a full disk. It therefore stays writable
     // if the manifest merely had no room for the edit, for example because a cursor keeps the replaced files on disk.
     [[gnu::cold]] Result<void> edit_failed(Error error, const typename Tables::Prepared& prepared)
         KVILT_REQUIRES(maintainer_lock) {
-        if (error != Errc::full || state_.manifest().broken() || table_bytes() < Writer<P>::headroom_from_bytes / 2)
-            return state_.health.enter_read_only(std::move(error));
+        bool stays_writable = error == Errc::full && !state_.manifest().broken();
+        if constexpr (P::durable) stays_writable = stays_writable && state_.space.keeps_headroom();
+        if (!stays_writable) return state_.health.enter_read_only(std::move(error));
         state_.tables->discard(prepared);
         return std::unexpected(std::move(error));
     }
@@ -475,6 +594,8 @@ private:
         {
             const detail::MutexLock lock(state_.writer);
             *next = state_.current_view();
+            KVILT_ASSERT(next->tables == previous);
+            KVILT_ASSERT(flushed == nullptr || (flushed == next->oldest && next->frozen != 0)); // oldest first
             previous_birth_epoch = next->tables_birth_epoch;
             next->tables = state_.tables->install(std::move(prepared));
             next->tables_birth_epoch = state_.epochs.now();
@@ -496,8 +617,11 @@ private:
     std::unique_ptr<typename Tables::template Flush<FlushSource<P>>> flush_ KVILT_GUARDED_BY(maintainer_lock){};
     MemTableInstance<P>* flushing_ KVILT_GUARDED_BY(maintainer_lock) = nullptr; // the memtable that flush_ writes
     std::unique_ptr<typename Tables::Job> job_ KVILT_GUARDED_BY(maintainer_lock){};
-    Sequence synced_ KVILT_GUARDED_BY(maintainer_lock) = 0; // range tombstones up to here are known to be durable
+    Sequence synced_ KVILT_GUARDED_BY(maintainer_lock) = 0;              // records up to here are known to be durable
     bool space_merge_started_ KVILT_GUARDED_BY(maintainer_lock) = false; // and no compaction has finished since
+    unsigned merges_without_room_ KVILT_GUARDED_BY(maintainer_lock) = 0; // in a row; see fit_job_to_disk()
+    std::size_t free_at_last_merge_ KVILT_GUARDED_BY(maintainer_lock) = 0;
+    Circumstances futile_ KVILT_GUARDED_BY(maintainer_lock){}; // in which reclaim_space() last fell short
     std::uint64_t reads_at_last_change_ KVILT_GUARDED_BY(maintainer_lock) = 0;
     std::uint64_t reads_before_ KVILT_GUARDED_BY(maintainer_lock) = 0; // as of the last compact_for_reads()
     Sequence written_before_ KVILT_GUARDED_BY(maintainer_lock) = 0;

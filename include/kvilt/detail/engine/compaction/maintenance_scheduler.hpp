@@ -5,6 +5,7 @@
 #include <kvilt/detail/engine/compaction/maintainer.hpp>
 #include <kvilt/detail/engine/gc/cleaner.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
+#include <kvilt/detail/engine/space/resume.hpp>
 #include <kvilt/detail/engine/write/writer.hpp>
 
 #include <cerrno>
@@ -42,7 +43,8 @@ struct BoundTask {
 //
 // Merging all runs to meet the space amplification goal is expensive, so it normally uses only time that the worker has
 // to spare. Once the goal is exceeded `space_score_urgent` times, that merge takes priority over other compactions, and
-// writers are throttled. Once writes have paused, the worker applies a tighter goal.
+// writers are throttled. Once writes have paused, the worker applies a tighter goal. The merge also takes priority
+// whenever overwritten records take more of the disk than is free.
 //
 // 1. Every slice holds the maintainer lock, which is taken before the writer lock. At most one flush and one compaction
 //    are in progress, and the worker yields the lock to waiting threads between slices.
@@ -102,6 +104,7 @@ public:
     // docs/decisions/0053-short-runs-continue-the-wal.md
     [[gnu::cold]] void catch_up() {
         if constexpr (P::on_disk) {
+            if (!state_.health.healthy()) return;
             const detail::MutexLock lock(state_.maintainer);
             if (auto done = run_overdue_work(); !done) record_result(std::unexpected(std::move(done).error()));
         }
@@ -124,9 +127,10 @@ public:
         requires P::tables
     {
         if (state_.gate.wait_if_turned_away()) return {};
+        if (!state_.health.healthy()) return resume_after_full_disk(state_, writer_);
         note_stall();
         if constexpr (P::durable)
-            if (writer_.waits_for_space()) return wait_for_space();
+            if (state_.space.has_waiting_writes()) return wait_for_space();
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::memtables_full);
         detail::UniqueLock lock(state_.maintainer, std::defer_lock);
         {
@@ -139,8 +143,19 @@ public:
         if (!too_many_frozen()) return {};
         auto flushed = maintainer_.flush_oldest();
         if constexpr (P::durable)
-            if (!flushed && flushed.error() == Errc::full) return writer_.note_flush_failed(std::move(flushed).error());
+            if (!flushed && flushed.error() == Errc::full && state_.space.keeps_headroom()) {
+                const detail::MutexLock writing(state_.writer);
+                state_.space.note_flush_failed();
+                return {}; // the retry waits for space
+            }
         return flushed;
+    }
+
+    // Reclaims space for a write to another shard. That write reports the lack of space, so errors are ignored.
+    void reclaim_for_other_shard(std::size_t wanted_bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+        const detail::MutexLock lock(state_.maintainer);
+        if (!maintainer_.has_free(wanted_bytes) && state_.space.keeps_headroom())
+            static_cast<void>(maintainer_.reclaim_space(writer_, wanted_bytes));
     }
 
     // Stalls a writer that found the device full. Frees the segments that are already cleaned, or else cleans every
@@ -149,6 +164,7 @@ public:
         requires(!P::tables)
     {
         if (state_.gate.wait_if_turned_away()) return {};
+        if (!state_.health.healthy()) return resume_after_full_disk(state_, writer_);
         if constexpr (P::durable) {
             note_stall();
             [[maybe_unused]] const Stall<P> stall(state_, StallCause::device_full);
@@ -246,8 +262,29 @@ private:
 
     [[gnu::noinline, gnu::cold]] Result<void> wait_for_space() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::device_full);
-        const detail::MutexLock lock(state_.maintainer);
-        return maintainer_.serve_waiting_writes(writer_);
+        detail::UniqueLock lock(state_.maintainer);
+        detail::UniqueLock writing(state_.writer);
+        if (!state_.space.has_waiting_writes()) return {}; // another writer has done the work
+        const std::size_t wanted_bytes = state_.space.wanted_bytes();
+        writing.unlock();
+        if (auto done = maintainer_.reclaim_space(writer_, wanted_bytes); !done && done.error() != Errc::full)
+            return state_.resumes_by_itself() ? Result<void>() : done;
+        bool has_enough = waiting_writes_fit();
+        // The other shards keep running, so a merge in one of them can take the space for a moment.
+        for (int round = 0; round < 3 && state_.shard_group != nullptr && !has_enough; ++round) {
+            lock.unlock(); // no thread may hold the maintainer locks of two shards here
+            state_.shard_group->reclaim_space(wanted_bytes);
+            lock.lock();
+            has_enough = waiting_writes_fit();
+        }
+        writing.lock();
+        state_.space.release_waiting_writes(has_enough);
+        return {};
+    }
+
+    bool waiting_writes_fit() KVILT_EXCLUDES(writer_lock) {
+        const detail::MutexLock lock(state_.writer);
+        return (writer_.may_freeze() || !writer_.memtable_full()) && state_.space.has_enough(writer_.usage());
     }
 
     void note_stall() noexcept { state_.counters.stalls.fetch_add(1, std::memory_order_relaxed); }
@@ -322,6 +359,7 @@ private:
     {
         if (writer_.device_full()) return {}; // a flush would fail, and waste the rest of the active segment
         if constexpr (P::durable) {
+            if (maintainer_.measure_space() < writer_.usage().unflushed_bytes) return {}; // likewise
             if (writer_.memtable_full() || state_.log->fragmented() || maintainer_.flush_frees_space()) {
                 KVILT_TRY(writer_.freeze());
                 KVILT_TRY(maintainer_.flush_all());
@@ -356,6 +394,7 @@ private:
     Result<bool> slice(std::size_t bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         const detail::MutexLock lock(state_.maintainer);
         state_.work_pending.store(false, std::memory_order_relaxed);
+        if (state_.resumes_by_itself()) return false; // leave the free space to resuming
         if constexpr (P::tables) {
             if constexpr (P::ordered) find_empty_ranges();
             if (maintainer_.flush_frees_space()) {
@@ -373,7 +412,9 @@ private:
                 if (on_worker || !flushed || maintainer_.flush_due() || debt_in_memtables() < debt_max) return true;
             }
             if (stopping_.load()) return false; // do not delay closing; the compaction is picked again later
-            if (excess > 0) KVILT_TRY(maintainer_.compact_for_space(false));
+            if constexpr (P::durable) // a compaction must not take the space from a write that is making its last try
+                if (state_.space.state() == SpaceState::exhausted) return false;
+            if (excess > 0 || maintainer_.garbage_crowds_disk()) KVILT_TRY(maintainer_.compact_for_space(false));
             KVILT_TRY_ASSIGN(worked, maintainer_.compact_slice(bytes));
             return worked || !has_worker ? worked : maintainer_.compact_for_space(false);
         } else if constexpr (P::durable) {
@@ -482,12 +523,16 @@ private:
 
     // Whether the WAL may allocate another file. A store that uses log cleaning must stay within twice the size of its
     // live data, so it does not grow while cleaned segments are waiting to be freed.
-    bool may_grow() const { return P::tables || state_.retired_bytes.load(std::memory_order_relaxed) == 0; }
+    bool may_grow() const {
+        if (state_.shard_group != nullptr && state_.shard_group->released_bytes.load() != 0) return false;
+        return P::tables ? !writer_.device_full() : state_.retired_bytes.load(std::memory_order_relaxed) == 0;
+    }
 
     // Uses idle time for work that would otherwise slow down readers. Stops at the next write or wake(), so that it
     // does not compete with writers for the CPU. Returns whether it started a compaction.
     bool run_idle_work(std::size_t calls_before) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if constexpr (P::tables) {
+            if (state_.resumes_by_itself()) return false;
             const std::size_t owed_before = owed_bytes_.load(std::memory_order_relaxed);
             {
                 const detail::MutexLock lock(state_.maintainer);

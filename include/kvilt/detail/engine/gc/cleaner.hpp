@@ -13,6 +13,7 @@
 // 5. A put never uses the reserved disk space, so the cleaner has room to copy a segment even on a full device.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/gc/cleaning_order.hpp>
 #include <kvilt/detail/engine/gc/cleaning_sizes.hpp>
@@ -115,7 +116,14 @@ public:
         KVILT_TRY(state_.sync_log(copied_to));
         if (state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
         state_.prepare_to_free(numbers);
-        auto edited = state_.manifest().append({.sequence = settled, .sealed = sealed, .freed = numbers});
+        const ManifestEdit edit{.sequence = settled, .sealed = sealed, .freed = numbers};
+        auto edited = state_.manifest().append(edit);
+        if (!edited && edited.error() == Errc::full && !state_.manifest().broken()) {
+            const detail::MutexLock lock(state_.writer);
+            const std::size_t held = state_.reserved_space.bytes();
+            state_.reserved_space.shrink(held - std::min<std::size_t>(held, 16_KiB), state_.disk, *state_.log);
+            edited = state_.manifest().append(edit);
+        }
         if (!edited) {
             if (!state_.manifest().broken()) return edited; // the device is full, and nothing was written
             return state_.health.enter_read_only(std::move(edited).error());
@@ -124,6 +132,8 @@ public:
             // Writers may have appended to scanned_ in the meantime, but the segments just freed are still at its
             // front.
             const detail::MutexLock lock(state_.writer);
+            KVILT_ASSERT(scanned_.size() >= numbers.size() &&
+                         std::equal(numbers.begin(), numbers.end(), scanned_.begin()));
             scanned_.erase(scanned_.begin(), scanned_.begin() + static_cast<std::ptrdiff_t>(numbers.size()));
         }
         for (const SegmentNumber number : numbers) state_.retire_segment(number);
@@ -144,6 +154,7 @@ public:
         if (!is_newest(record)) return true;
         if (record.older() != nullptr) chains_.prune(record);
         if (record.older() != nullptr) return false;
+        KVILT_ASSERT(state_.live_bytes >= State<P>::weight(record));
         state_.live_bytes -= State<P>::weight(record);
         state_.active->index.erase(&record);
         return true;
@@ -187,9 +198,13 @@ public:
     bool has_scanned() const noexcept KVILT_REQUIRES(writer_lock) { return !scanned_.empty(); }
 
     // Handles an `error` from make_room(). Returns false if the write is worth retrying because space can still be
-    // freed: by release() for any write, or by clean_all() for an erase. Otherwise returns the error.
+    // freed: by release(), or by clean_all(), which a put runs only if there is much garbage. Otherwise returns the
+    // error.
     [[gnu::noinline, gnu::cold]] Result<bool> handle_no_room(Error error, bool grows) KVILT_REQUIRES(writer_lock) {
-        if (P::durable && error == Errc::full && (has_scanned() || (!grows && can_reclaim()))) return false;
+        if (!P::durable || error != Errc::full) return std::unexpected(std::move(error));
+        if (grows) sweep_ranges(~std::size_t{0});
+        const bool is_worthwhile = !grows || (sizes_.check_budget() && sizes_.has_much_garbage());
+        if (has_scanned() || (is_worthwhile && can_reclaim())) return false;
         return std::unexpected(std::move(error));
     }
 
@@ -214,16 +229,20 @@ private:
         if (grows && !sizes_.check_budget()) sweep_ranges(~std::size_t{0});
         if (grows) KVILT_TRY(sizes_.check_budget());
         if constexpr (P::durable)
-            if (last_begun_ == 0 && continue_reopened(body_bytes)) return {};
+            if (last_begun_ == 0 && continue_reopened(body_bytes, grows)) return {};
         return rotate(body_bytes, grows ? ReservedSpaceUse::puts : ReservedSpaceUse::erases);
     }
 
     // Tries to let the first write append to the segment that recovery reopened, instead of starting a new segment.
-    // Either way, the reserved disk space must be fully allocated first.
-    bool continue_reopened(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
+    // Either way, a put must first allocate the whole reserve.
+    bool continue_reopened(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
         if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
         const std::size_t whole = sizes_.reserve_bytes();
-        if (!state_.reserved_space.reserve(whole, state_.disk, *state_.log)) return false;
+        if (!state_.reserved_space.reserve(whole, state_.disk, *state_.log)) {
+            device_full_ = true;
+            return !grows;
+        }
+        device_full_ = false;
         reserve_bytes_ = whole;
         frame_bytes_max_ = sizes_.small_bytes_max();
         last_begun_ = state_.log->active();
@@ -252,10 +271,13 @@ public:
         state_.free_ready();
         const auto used = state_.log->segments();
         reserve_for_free();
-        if constexpr (P::durable)
-            KVILT_TRY(begin_segment_with_reserve(body_bytes, use));
-        else
+        if constexpr (P::durable) {
+            auto begun = begin_segment_with_reserve(body_bytes, use);
+            announce_released(state_.reserved_space.bytes());
+            KVILT_TRY(begun);
+        } else {
             KVILT_TRY(begin_segment(body_bytes, sizes_.segment_bytes()));
+        }
         const bool alone = body_bytes > sizes_.small_bytes_max();
         frame_bytes_max_ = alone || device_full_ ? 0 : sizes_.small_bytes_max();
         const SegmentNumber left = std::exchange(last_begun_, state_.log->active());
@@ -271,6 +293,9 @@ private:
 
     // Starts a segment. Only operations that free space may draw on the reserve.
     Result<void> begin_segment_with_reserve(std::size_t body_bytes, ReservedSpaceUse use) KVILT_REQUIRES(writer_lock) {
+        sizes_.measure_disk();
+        auto begun = check_other_shards(body_bytes);
+        if (use == ReservedSpaceUse::puts && !begun) return begun;
         if (use == ReservedSpaceUse::puts || reserve_bytes_ == 0) {
             const std::size_t whole = sizes_.reserve_bytes();
             if (auto kept = state_.reserved_space.reserve(whole, state_.disk, *state_.log))
@@ -283,15 +308,37 @@ private:
             device_full_ = false;
             return {};
         }
-        const std::size_t left = use == ReservedSpaceUse::erases ? reserve_bytes_ / 4 * 3 : 0;
+        // If the log has no garbage, only an erase can create some, so it gets a little more of the reserve.
+        const std::size_t left = use == ReservedSpaceUse::erases ? reserve_bytes_ / 16 * (can_reclaim() ? 12 : 9) : 0;
         KVILT_TRY(state_.reserved_space.reserve(left, state_.disk, *state_.log));
-        auto begun = begin_segment(body_bytes, sizes_.segment_bytes());
+        if (begun) begun = begin_segment(body_bytes, sizes_.segment_bytes());
         if (begun || begun.error() != Errc::full) return begun;
         device_full_ = true;
+        announce_released(left);
         state_.reserved_space.shrink(left, state_.disk, *state_.log);
         begun = begin_segment(body_bytes, sizes_.segment_bytes());
         if (begun || begun.error() != Errc::full) return begun;
-        return begin_segment(body_bytes, sizes_.reserve_bytes() / 8);
+        begun = begin_segment(body_bytes, sizes_.reserve_bytes() / 8);
+        if (begun || begun.error() != Errc::full || reserve_bytes_ != 0) return begun;
+        return begin_segment(body_bytes, 32_KiB); // only the smaller reserve of a closed store was left
+    }
+
+    // Tells the other shards that only `held_bytes` of the reserve are allocated.
+    void announce_released(std::size_t held_bytes) noexcept KVILT_REQUIRES(writer_lock) {
+        if (state_.shard_group == nullptr) return;
+        const std::size_t released = device_full_ ? reserve_bytes_ - std::min(reserve_bytes_, held_bytes) : 0;
+        state_.shard_group->released_bytes += released - std::exchange(released_bytes_, released);
+    }
+
+    // Returns Errc::full if a new segment would take the space that another shard has released for its cleaner.
+    Result<void> check_other_shards(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
+        if (state_.shard_group == nullptr) return {};
+        const std::size_t released = state_.shard_group->released_bytes.load();
+        if (released == released_bytes_) return {};
+        ReservedSpace::remove_spares(*state_.log);
+        const std::size_t needed = released + std::max(body_bytes, sizes_.segment_bytes());
+        if (state_.disk.free_bytes().value_or(needed) >= needed) return {};
+        return failure(Errc::full, "write", state_.disk.directory + ": free some disk space", ENOSPC);
     }
 
     bool choose_victim() KVILT_REQUIRES(writer_lock) {
@@ -336,6 +383,8 @@ private:
 
     // Frees a segment whose live records have been copied, as soon as it is safe to do so.
     void schedule_free(SegmentNumber number) KVILT_REQUIRES(writer_lock) {
+        KVILT_ASSERT(number != 0 && number != state_.log->active());
+        KVILT_ASSERT(std::find(scanned_.begin(), scanned_.end(), number) == scanned_.end());
         state_.retired_bytes.fetch_add(state_.log->capacity_bytes(number));
         if constexpr (P::durable) {
             scanned_.push_back(number);
@@ -460,6 +509,7 @@ private:
         at = body;
         for (LogRecord* from : moves) {
             auto* const copy = reinterpret_cast<LogRecord*>(at);
+            KVILT_ASSERT(copy->kind() == Kind::range_tombstone || is_newest(*from)); // invariant 2
             if (copy->kind() != Kind::range_tombstone) state_.active->index.replace(from, copy);
             at += copy->bytes();
         }
@@ -481,6 +531,7 @@ private:
     bool device_full_ KVILT_GUARDED_BY(writer_lock) = false;
     // The size of the reserve, which puts may not use. It is 0 until the reserve is first allocated after open.
     std::size_t reserve_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;
+    std::size_t released_bytes_ KVILT_GUARDED_BY(writer_lock) = 0; // this shard's part of ShardGroup::released_bytes
 };
 
 } // namespace kvilt::engine

@@ -1,6 +1,7 @@
 // Chooses the cleaner's next victim. Segments are taken oldest first, so that tombstones outlive the records they hide.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/log/concept.hpp>
 
 #include <algorithm>
@@ -32,6 +33,7 @@ public:
 
     template <class Log>
     void requeue(SegmentNumber number, const Log& log) {
+        KVILT_ASSERT(number < newest(log) && (requeued_.empty() || requeued_.back().before <= newest(log)));
         requeued_.push_back({number, newest(log)});
         mark_cleaned(number);
     }

@@ -4,6 +4,7 @@
 #include <kvilt/detail/engine/state.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <string>
 
 namespace kvilt::engine {
@@ -21,8 +22,26 @@ public:
     }
     std::size_t large_bytes_min() const noexcept { return 16 * first_segment_bytes(); }
     // The segment size for a small store. It is larger on disk, because freeing a segment costs two device syncs
-    // regardless of its size.
-    std::size_t base_segment_bytes() const noexcept { return P::durable ? large_bytes_min() : first_segment_bytes(); }
+    // regardless of its size, unless the disk is small.
+    std::size_t base_segment_bytes() const noexcept {
+        return P::durable
+                   ? std::min(std::bit_floor(std::max<std::size_t>(budget_bytes_ / 24, 64_KiB)), large_bytes_min())
+                   : first_segment_bytes();
+    }
+
+    // Updates the disk space that the store can have: its own size, and its share of the free space.
+    void measure_disk() KVILT_REQUIRES(writer_lock) {
+        const std::size_t free = state_.disk.free_bytes().value_or(SpaceManager::unlimited / 4);
+        budget_bytes_ = state_.log->disk_bytes() + state_.reserved_space.bytes() + free / state_.options.shards;
+    }
+
+    // Whether cleaning the whole log would free enough space for another segment.
+    bool has_much_garbage() const KVILT_REQUIRES(writer_lock) {
+        std::size_t bytes = 0;
+        for (const SegmentNumber number : state_.log->segments()) bytes += state_.log->used_bytes(number);
+        return bytes > state_.live_bytes + 2 * segment_bytes();
+    }
+
     // The fixed allowance, on top of 1.75 times the live data, that a store may use before cleaning starts.
     std::size_t slack_bytes() const noexcept { return base_segment_bytes() * (P::durable ? 2 : 4); }
 
@@ -39,13 +58,19 @@ public:
     bool over(std::size_t bytes) const KVILT_REQUIRES(writer_lock) { return used_bytes() > bytes; }
 
     // The size at which cleaning starts. It is less than twice the live bytes, so that the total stays within that
-    // bound even with the segments that are still in use.
+    // bound even with the segments that are still in use. It is lower if the disk has no room for that much garbage.
     std::size_t limit() const noexcept KVILT_REQUIRES(writer_lock) {
         if constexpr (P::evicting)
             return state_.options.memtable.bytes_max; // which the Evictor enforces on every write
         else {
             const std::size_t live = state_.live_bytes;
-            return live + live * 3 / 4 + slack_bytes();
+            const std::size_t usual = live + live * 3 / 4 + slack_bytes();
+            if constexpr (!P::durable) return usual;
+            // Two segments are reserved, and others are being written or freed.
+            const std::size_t fitting = budget_bytes_ - std::min(budget_bytes_, 6 * segment_bytes());
+            if (fitting >= usual) return usual;
+            const std::size_t least = live + live / 8 + 2 * segment_bytes(); // cleaning a denser log gains too little
+            return std::min(usual, std::max(fitting, least) + state_.active->index.bytes_used());
         }
     }
 
@@ -100,7 +125,9 @@ public:
             std::size_t largest = first_segment_bytes() / 2;
             for (const SegmentNumber number : state_.log->segments())
                 largest = std::max(largest, state_.log->capacity_bytes(number));
-            return 2 * std::min({2 * largest, segment_bytes(), state_.options.log.segment_bytes_max});
+            // Existing segments may date from a time when the disk had more room.
+            const std::size_t segment = std::max(segment_bytes(), std::min(largest, large_bytes_min()));
+            return 2 * std::min({2 * largest, segment, state_.options.log.segment_bytes_max});
         } else {
             return 0;
         }
@@ -108,6 +135,7 @@ public:
 
 private:
     State<P>& state_;
+    std::size_t budget_bytes_ = SpaceManager::unlimited;
 };
 
 // Returns the segments in `kept` that the manifest does not list yet. Listing them keeps the manifest small: while a

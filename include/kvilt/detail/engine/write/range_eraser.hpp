@@ -32,6 +32,7 @@ public:
         KVILT_TRY(Engine::check_sync(options));
         for (std::size_t shard = 0; shard < changes_.size(); ++shard) {
             Engine& engine = backend_.engine_at(shard);
+            KVILT_TRY(engine.resume_if_disk_was_full());
             KVILT_TRY(engine.state().health.check_writable());
             KVILT_TRY_ASSIGN(few, find_few(engine));
             if (!few) return false;

@@ -3,16 +3,15 @@
 #pragma once
 
 #include <kvilt/core/batch.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/engine/gc/cleaner.hpp>
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
 #include <algorithm>
-#include <bit>
 #include <memory>
 #include <new>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -94,16 +93,7 @@ private:
 //    std::bad_alloc therefore has no effect.
 // 4. At most one frame is staged at a time. It must be published or rolled back before anything else is written.
 //
-// An LSM store with a WAL and at least `headroom_from_bytes` of data can erase keys and compact on a full disk:
-//
-// 5. A put starts a segment only if the disk keeps its headroom, which is enough free space to flush the whole WAL or
-//    rewrite any SSTable. The headroom is checked but not allocated, so flushes and compactions can use it. A
-//    put therefore waits for them to give it back, and tries once more, before it returns Errc::full.
-// 6. After that, only erases are accepted. Their segments come out of a small reserve, which is allocated and so is
-//    also safe from other programs. When it runs out, the erase waits for Maintainer::reclaim_space().
-//
-// A ring node keeps its reserve for metadata instead (see prepare_in_reserve()).
-// docs/decisions/0074-headroom-for-a-full-disk.md
+// In an LSM store with a WAL, the SpaceManager decides whether a write may start a segment.
 //
 // The functions on the hot path are force-inlined. Otherwise, a translation unit with several store types would exhaust
 // the compiler's inlining budget.
@@ -111,14 +101,10 @@ template <class P>
 class Writer {
 public:
     static constexpr std::size_t frozen_max = 2;
-    static constexpr std::size_t headroom_from_bytes = 8_MiB;
 
     explicit Writer(State<P>& state) : state_(state), chains_(state), cleaner_(state, chains_) {
         if constexpr (P::tables && P::durable)
-            if (keeps_reserve() && !fill_reserve()) {
-                device_full_.store(true);
-                state_.reserved_space.adopt(state_.disk);
-            }
+            if (state_.space.reserves_for_metadata() && !fill_metadata_reserve()) state_.space.note_full();
     }
 
     Cleaner<P>& cleaner() noexcept { return cleaner_; }
@@ -134,14 +120,13 @@ public:
             if (state_.health.healthy() && state_.log->room() >= body_bytes && !too_many_entries() && !device_full())
                 [[likely]]
                 return true;
-            KVILT_TRY(state_.health.check_writable());
+            if (!state_.health.healthy()) [[unlikely]]
+                return refuse();
             if (State<P>::must_not_wait()) return false; // starting a segment creates a file
-            if constexpr (P::durable)
-                return make_room(body_bytes, grows);
-            else
-                return freeze_or_rotate(body_bytes);
+            return make_room(body_bytes, grows);
         } else {
-            KVILT_TRY(state_.health.check_writable());
+            if (!state_.health.healthy()) [[unlikely]]
+                return refuse();
             if (auto made = cleaner_.make_room(body_bytes, grows); !made) [[unlikely]]
                 return cleaner_.handle_no_room(std::move(made).error(), grows);
             return true;
@@ -183,6 +168,7 @@ public:
     [[gnu::always_inline]] Staged stage(FrameKind kind, std::size_t body_bytes, std::size_t count, Fill&& fill,
                                         Hash... hash) KVILT_REQUIRES(writer_lock) {
         const Sequence before = state_.published.load(std::memory_order_relaxed);
+        KVILT_ASSERT(!staged_ranges_.any()); // invariant 4
         char* const at = state_.log->begin(body_bytes);
         fill(at, before + 1);
         const Staged staged{.frame = {.position = state_.log->end(), .kind = kind, .records = {at, body_bytes}},
@@ -197,6 +183,7 @@ public:
 
     // Appends the staged frame to the log. On failure, it unstages the frame and makes the store read-only.
     [[gnu::always_inline]] Result<LogPosition> commit(const Staged& staged) KVILT_REQUIRES(writer_lock) {
+        KVILT_ASSERT(staged.frame.position == state_.log->end()); // invariant 4
         auto end = state_.log->commit(staged.frame.kind, staged.frame.records.size());
         if (!end) [[unlikely]] {
             unstage(staged);
@@ -207,6 +194,8 @@ public:
 
     // Makes the frame visible to readers.
     [[gnu::always_inline]] void publish(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
+        KVILT_ASSERT(staged.before == state_.published.load());  // invariant 4
+        KVILT_ASSERT(staged.frame.position < state_.log->end()); // invariant 1
         state_.active->log_bytes += Frame::header_bytes + staged.frame.records.size();
         state_.active->highest = staged.before + staged.count;
         if constexpr (P::erases_ranges)
@@ -234,6 +223,7 @@ public:
     // Removes an unpublished frame's records from the index, and marks them as rolled back for any reader that has
     // already found one.
     [[gnu::noinline, gnu::cold]] void unstage(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
+        KVILT_ASSERT(staged.before == state_.published.load()); // a published frame cannot be taken back
         auto& index = state_.active->index;
         staged_ranges_.drop();
         for_each_indexed(staged.frame, [&](LogRecord& record) KVILT_UNCHECKED { // runs under the caller's lock
@@ -276,6 +266,7 @@ public:
         requires P::tables
     {
         if (state_.active->index.count() == 0 && !state_.active->has_range_tombstones) return {};
+        KVILT_ASSERT(!staged_ranges_.any() && state_.active == state_.current_view().active);
         auto next = std::make_unique<SuperVersion<P>>(state_.current_view());
         state_.reserve_to_retire(0, 1);
         KVILT_TRY(state_.log->end_segment());
@@ -292,13 +283,16 @@ public:
 
     bool memtable_full() const KVILT_REQUIRES(writer_lock) {
         const MemTableInstance<P>& active = *state_.active;
-        return active.log_bytes + active.index.bytes_used() >= state_.options.memtable.bytes_max || too_many_entries();
+        std::size_t bytes_max = state_.options.memtable.bytes_max;
+        if constexpr (P::tables && P::durable) bytes_max = state_.space.memtable_bytes_max();
+        return active.log_bytes + active.index.bytes_used() >= bytes_max || too_many_entries();
     }
 
     // Ends the active segment and starts a new one.
     Result<void> begin_segment() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::tables) {
-            return keeps_reserve() ? rotate(1) : add_segment(1); // a store without headroom must still resume
+            Wal wal(*this);
+            return state_.space.start_segment_to_resume(wal, usage());
         } else {
             return cleaner_.rotate(1);
         }
@@ -306,7 +300,10 @@ public:
 
     // Returns true if an LSM store failed to start a segment because its device is full. The remainder of the active
     // segment is then reserved for erases or, in a ring node, for metadata. Any thread may call this.
-    bool device_full() const noexcept { return device_full_.load(std::memory_order_relaxed); }
+    bool device_full() const noexcept {
+        if constexpr (P::tables && P::durable) return state_.space.is_short();
+        return false;
+    }
 
     // Makes room for a metadata frame after prepare() has failed because of a full device or damaged files. This allows
     // a ring to open and record a membership change even in that state. Returns false if the reserve cannot be used:
@@ -315,192 +312,86 @@ public:
     bool prepare_in_reserve(std::size_t body_bytes)
         requires(P::tables && P::durable)
     {
-        if (!keeps_reserve() || *state_.options.reserve_users == 0 || !state_.health.check_no_failure()) return false;
-        if (state_.health.healthy()) device_full_.store(true);
-        if (state_.log->room() >= body_bytes) return true;
-        const std::size_t step = std::max(reserve_bytes_min() / 4, body_bytes + 4_KiB);
-        state_.log->limit_segment_bytes(step);
-        for (std::size_t left = state_.reserved_space.bytes(); !add_segment(body_bytes);) {
-            if (left == 0) return false;
-            // Release the reserve in small steps. Otherwise a flush would take all of the freed space.
-            left -= std::min(left, step);
-            state_.reserved_space.shrink(left, state_.disk, *state_.log);
-        }
-        return true;
+        SpaceManager& space = state_.space;
+        if (!space.reserves_for_metadata() || *state_.options.reserve_users == 0 || !state_.health.check_no_failure())
+            return false;
+        if (state_.health.healthy()) space.note_full();
+        Wal wal(*this);
+        return state_.log->room() >= body_bytes || space.start_segment_for_metadata(wal, body_bytes);
     }
 
-    // Whether invariants 5 and 6 apply. Once they do, they apply until the store is closed.
-    bool keeps_headroom(std::size_t from_bytes = headroom_from_bytes) KVILT_REQUIRES(writer_lock) {
-        if (!keeps_headroom_ && !keeps_reserve() && state_.options.log.spare_bytes_max != 0)
-            keeps_headroom_ = data_bytes() >= from_bytes;
-        return keeps_headroom_;
-    }
-
-    // Whether prepare() returned false because space has to be reclaimed first.
-    bool waits_for_space() KVILT_EXCLUDES(writer_lock) {
-        if (!device_full()) return false;
-        const detail::MutexLock lock(state_.writer);
-        return reclaiming_ || erase_is_waiting() || put_is_waiting_;
-    }
-    bool erase_is_waiting() const noexcept KVILT_REQUIRES(writer_lock) { return waiting_erase_bytes_ != 0; }
-
-    bool put_is_waiting() const noexcept KVILT_REQUIRES(writer_lock) { return put_is_waiting_; }
-
-    // Tells the waiting put that no flush or compaction holds disk space any more, so that its next failure is final.
-    void note_jobs_finished() KVILT_EXCLUDES(writer_lock) {
-        const detail::MutexLock lock(state_.writer);
-        put_is_waiting_ = false;
-        jobs_finished_ = true;
-    }
-
-    // Handles Errc::full from the flush that a stalled writer ran. Succeeds if the writer should retry, in which case
-    // prepare() returns the error to a put, and lets an erase continue in the full memtable.
-    [[gnu::cold]] Result<void> note_flush_failed(Error error) KVILT_EXCLUDES(writer_lock) {
-        const detail::MutexLock lock(state_.writer);
-        if (!state_.health.healthy() || !keeps_headroom()) return std::unexpected(std::move(error));
-        device_full_.store(true);
-        flush_error_ = std::move(error);
-        return {};
-    }
-
-    // Deletes the reserve and every unused WAL file, for Maintainer::reclaim_space(). If the device is full, writes
-    // wait until end_reclaiming(), so that they do not take this space.
-    [[gnu::cold]] void release_space() KVILT_REQUIRES(writer_lock) {
-        reclaiming_ = true;
-        state_.free_ready();
-        state_.reserved_space.shrink(0, state_.disk, *state_.log);
-    }
-
-    // Starts a segment for the waiting erase, if any, and restores the reserve if the disk has room. That segment may
-    // use the headroom, because nothing else can free space now.
-    [[gnu::cold]] Result<void> end_reclaiming() KVILT_REQUIRES(writer_lock) {
-        const std::size_t body_bytes = std::exchange(waiting_erase_bytes_, 0);
-        if (!std::exchange(reclaiming_, false) || !state_.health.healthy()) return {};
-        Result<void> begun;
-        if (state_.log->room() < body_bytes) {
-            state_.log->limit_segment_bytes(erase_reserve_bytes() / 4);
-            begun = add_segment(body_bytes);
-        }
-        static_cast<void>(state_.reserved_space.reserve(erase_reserve_bytes(), state_.disk, *state_.log));
-        return begun;
+    SpaceManager::Usage usage() const KVILT_REQUIRES(writer_lock) {
+        const SuperVersion<P>& view = state_.current_view();
+        SpaceManager::Usage used{.table_bytes = state_.tables->stats(*view.tables).bytes,
+                                 .largest_table_bytes = state_.tables->largest_file_bytes(*view.tables),
+                                 .log_bytes = state_.log->disk_bytes()};
+        for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
+            used.unflushed_bytes += memtable->log_bytes;
+        return used;
     }
 
 private:
-    // The slow path of prepare() in an LSM store with a WAL.
-    [[gnu::noinline]] Result<bool> make_room(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
-        std::optional<Error> flush_error = std::exchange(flush_error_, std::nullopt);
-        const bool has_waited = std::exchange(jobs_finished_, false);
-        if (keeps_headroom_ && device_full()) {
-            if (reclaiming_) return false;
-            if (!grows && state_.log->room() >= body_bytes) return true;
+    // Exists only while the writer lock is held.
+    class Wal final : public SpaceManager::Wal {
+    public:
+        explicit Wal(Writer& writer) noexcept : writer_(writer), log_(*writer.state_.log) {}
+
+        Result<void> start_segment(std::size_t body_bytes, std::size_t segment_bytes) override KVILT_UNCHECKED {
+            log_.limit_segment_bytes(segment_bytes);
+            return writer_.add_segment(body_bytes);
         }
-        auto ready = freeze_or_rotate(body_bytes);
-        if (ready && !*ready && flush_error) ready = std::unexpected(std::move(*flush_error));
-        if (ready || ready.error() != Errc::full || !keeps_headroom_) return ready;
-        device_full_.store(true);
-        if (!grows) return make_room_for_erase(body_bytes);
-        if (has_waited) return ready;
-        put_is_waiting_ = true;
-        return false;
+        void limit_spare_bytes(std::size_t bytes) override { log_.limit_spare_bytes(bytes); }
+        void remove_freed() override { log_.remove_freed(); }
+        bool drop_history() override {
+            if constexpr (requires(typename P::Log& log) { log.drop_history(); }) return log_.drop_history();
+            return false;
+        }
+
+    private:
+        Writer& writer_;
+        typename P::Log& log_;
+    };
+
+    // The result of prepare() in a read-only store.
+    [[gnu::noinline, gnu::cold]] Result<bool> refuse() const {
+        auto writable = state_.health.check_writable();
+        if (writable || state_.resumes_by_itself() || state_.health.healthy()) return false; // it may just have resumed
+        return std::unexpected(std::move(writable).error());
     }
 
-    // Starts a small segment, preferably in the free space beyond the headroom and otherwise in the reserve. The last
-    // quarter of the reserve is left for the manifest and for reclaiming space. Returns false if neither has room.
-    [[gnu::cold]] bool make_room_for_erase(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
-        if (reclaiming_) return false;
-        if (state_.log->room() >= body_bytes) return true;
-        const std::size_t quarter = erase_reserve_bytes() / 4;
-        if (add_segment_with_headroom(body_bytes, quarter)) return true;
-        const std::size_t step = std::max(quarter, round_up(body_bytes + 1_KiB, 4_KiB));
-        if (const std::size_t held = state_.reserved_space.bytes(); held >= step + quarter) {
-            state_.reserved_space.shrink(held - step, state_.disk, *state_.log);
-            if (add_segment(body_bytes)) return true;
-        }
-        waiting_erase_bytes_ = std::max({waiting_erase_bytes_, body_bytes, std::size_t{1}});
-        return false;
-    }
-
-    // Starts a segment of at most `segment_bytes`, unless the frame is larger or the size is 0, which chooses a size
-    // from the free space. Returns Errc::full if the disk has no room for the segment, the reserve and the headroom.
-    [[gnu::noinline]] Result<void> add_segment_with_headroom(std::size_t body_bytes, std::size_t segment_bytes = 0)
+    // The slow path of prepare() in an LSM store.
+    [[gnu::noinline]] Result<bool> make_room(std::size_t body_bytes, [[maybe_unused]] bool grows)
         KVILT_REQUIRES(writer_lock) {
-        const std::size_t unflushed = unflushed_bytes(); // after a reopen, all of it is in one memtable
-        std::size_t headroom = state_.tables->largest_file_bytes(*state_.current_view().tables);
-        headroom = std::max(headroom, unflushed);
-        const std::size_t free = state_.disk.environment.files->free_bytes(state_.disk.directory);
-        const std::size_t reserve = erase_reserve_bytes();
-        if (segment_bytes == 0) // smaller segments make use of the last of the free space
-            segment_bytes = std::min(std::max({(free - std::min(free, headroom)) / 4, headroom / 8, reserve}),
-                                     state_.options.memtable.bytes_max / 2);
-        state_.log->limit_segment_bytes(segment_bytes);
-        segment_bytes = std::max(segment_bytes, body_bytes);
-        headroom = std::max(headroom, unflushed + segment_bytes);
-        headroom += headroom / 16 + reserve; // for the filter and index, and for the tombstones of later erases
-        // The estimate of the free space can be too low, for example for root, so it never rejects a write by itself.
-        // Instead, the headroom is allocated for a moment. The second segment is the spare that the worker prepares.
-        const bool is_short = free < reserve + headroom + 2 * segment_bytes;
-        const std::size_t held = state_.reserved_space.bytes();
-        auto begun = state_.reserved_space.reserve(reserve + (is_short ? headroom : 0), state_.disk, *state_.log);
-        if (begun) begun = add_segment(body_bytes);
-        if (is_short) state_.reserved_space.shrink(begun ? reserve : std::min(held, reserve), state_.disk);
-        return begun;
+        const bool full = memtable_full();
+        if constexpr (P::durable) {
+            SpaceManager& space = state_.space;
+            Wal wal(*this);
+            if (space.state() == SpaceState::reclaiming) return false;
+            if (!grows && space.is_short() && space.keeps_headroom() && state_.log->room() >= body_bytes) return true;
+            if (full && !may_freeze()) return space.handle_full_memtables(wal, usage(), body_bytes, grows);
+            state_.free_ready();
+            // Freezing ends the active segment. That segment may have been carved out of the reserve, so refill it
+            // first.
+            if (full && space.is_short() && space.reserves_for_metadata()) KVILT_TRY(fill_metadata_reserve());
+            if (full) KVILT_TRY(freeze());
+            return space.start_segment(wal, usage(), body_bytes, grows);
+        } else {
+            if (full && !may_freeze()) return false;
+            state_.free_ready();
+            if (full) KVILT_TRY(freeze());
+            KVILT_TRY(add_segment(body_bytes));
+            return true;
+        }
     }
 
-    std::size_t data_bytes() const KVILT_REQUIRES(writer_lock) {
-        return state_.tables->stats(*state_.current_view().tables).bytes + unflushed_bytes();
-    }
-    std::size_t unflushed_bytes() const KVILT_REQUIRES(writer_lock) {
-        const SuperVersion<P>& view = state_.current_view();
-        std::size_t bytes = 0;
-        for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
-            bytes += memtable->log_bytes;
-        return bytes;
-    }
-    std::size_t erase_reserve_bytes() const KVILT_REQUIRES(writer_lock) {
-        return std::clamp<std::size_t>(std::bit_floor(data_bytes() / 256), 128_KiB, 64_MiB);
-    }
-
-    bool keeps_reserve() const noexcept { return state_.options.reserve_users != nullptr; }
-    std::size_t reserve_bytes_min() const noexcept {
-        return std::max<std::size_t>(4 * state_.options.log.segment_bytes_min, 64_KiB);
+    Result<void> fill_metadata_reserve() KVILT_REQUIRES(writer_lock) {
+        Wal wal(*this);
+        return state_.space.fill_metadata_reserve(wal, usage());
     }
 
     bool too_many_entries() const KVILT_REQUIRES(writer_lock) {
         const std::size_t max = state_.options.memtable.entries_max;
         return max != 0 && state_.active->index.count() >= max;
-    }
-
-    Result<bool> freeze_or_rotate(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
-        const bool full = memtable_full();
-        if (full && !may_freeze()) return false;
-        state_.free_ready();
-        // Freezing ends the active segment. That segment may have been carved out of the reserve, so refill it first.
-        if constexpr (P::durable)
-            if (full && device_full() && keeps_reserve()) KVILT_TRY(fill_reserve());
-        if (full) KVILT_TRY(freeze());
-        KVILT_TRY(rotate(body_bytes));
-        return true;
-    }
-
-    Result<void> rotate(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
-        if constexpr (P::durable)
-            if (keeps_reserve() || keeps_headroom()) {
-                state_.log->limit_segment_bytes(state_.options.memtable.bytes_max / 2); // undo prepare_in_reserve()
-                auto begun = keeps_headroom_ ? add_segment_with_headroom(body_bytes) : fill_reserve();
-                if (begun && !keeps_headroom_) begun = add_segment(body_bytes);
-                device_full_.store(!begun && begun.error() == Errc::full);
-                return begun;
-            }
-        return add_segment(body_bytes);
-    }
-
-    // Allocates the reserve. Its size grows with the amount of data, because a membership change writes one member
-    // table for every 32 MiB that it moves.
-    Result<void> fill_reserve() KVILT_REQUIRES(writer_lock) {
-        std::uint64_t bytes = state_.log->disk_bytes();
-        bytes += state_.tables->stats(*state_.current_view().tables).bytes;
-        const auto share = static_cast<std::size_t>(std::min<std::uint64_t>(std::bit_floor(bytes / 256), 64_MiB));
-        return state_.reserved_space.reserve(reserve_bytes_min() + share / 64_KiB * 64_KiB, state_.disk, *state_.log);
     }
 
     // Starts a segment and adds it to the active memtable's list. Room in the list is reserved first, so that adding
@@ -511,6 +402,8 @@ private:
         auto& segments = state_.active->segments;
         segments.reserve(segments.size() + 1);
         KVILT_TRY(state_.log->rotate(body_bytes));
+        KVILT_ASSERT(state_.log->room() >= body_bytes);
+        KVILT_ASSERT(segments.empty() || segments.back() < state_.log->active());
         segments.push_back(state_.log->active());
         return {};
     }
@@ -548,6 +441,7 @@ private:
             } else if (P::ordered && state_.empty_ranges.any()) [[unlikely]]
                 state_.empty_ranges.note_put(record->key());
         }
+        KVILT_ASSERT(record->sequence() > published); // invariant 2
         LogRecord* old = state_.active->index.put(record, hash...);
         if constexpr (!P::tables) state_.count_live_bytes(*record, old);
         if (old == nullptr) return;
@@ -583,13 +477,6 @@ private:
     StagedRanges<P> staged_ranges_{state_};
     VersionChains<P> chains_;
     [[no_unique_address]] Cleaner<P> cleaner_;
-    typename P::Threads::template Atomic<bool> device_full_{false};
-    bool keeps_headroom_ KVILT_GUARDED_BY(writer_lock) = false;
-    bool reclaiming_ KVILT_GUARDED_BY(writer_lock) = false;
-    bool put_is_waiting_ KVILT_GUARDED_BY(writer_lock) = false;
-    bool jobs_finished_ KVILT_GUARDED_BY(writer_lock) = false;
-    std::size_t waiting_erase_bytes_ KVILT_GUARDED_BY(writer_lock) = 0; // the largest erase that has no room, or 0
-    std::optional<Error> flush_error_ KVILT_GUARDED_BY(writer_lock){};  // see note_flush_failed()
 };
 
 } // namespace kvilt::engine

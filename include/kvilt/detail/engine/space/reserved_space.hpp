@@ -2,7 +2,6 @@
 // ring change its membership.
 #pragma once
 
-#include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/engine/policies.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
@@ -32,11 +31,14 @@ private:
     std::shared_ptr<ReserveUsers> users_;
 };
 
-// Manages `ballast`, a file whose only purpose is to occupy space. If a crash leaves the file behind, the next open
-// reuses it. The caller holds the writer lock, except when calling bytes().
-template <ThreadsTag Threads>
+// Manages `ballast`, a file whose only purpose is to occupy space. The file outlives the process, so that the store can
+// open on a full disk. The caller holds the writer lock, except when calling bytes().
 class ReservedSpace {
 public:
+    // The size of a reserve that lets a store with `data_bytes` of data open and erase keys.
+    KVILT_DECL static std::size_t bytes_for_erases(std::size_t data_bytes) noexcept;
+
+    // The size of the file, or 0 if this process has not used it yet.
     std::size_t bytes() const noexcept { return bytes_.load(std::memory_order_relaxed); }
 
     // Ensures that the file's size is between `bytes` and twice `bytes`, or does nothing if `bytes` is 0. Returns
@@ -53,12 +55,11 @@ public:
         return kept;
     }
 
-    // Adopts the file left by a killed process. It may be smaller than the size that reserve() would choose.
-    void adopt(const StoreDirectory& disk) {
-        if (!detail::check_replaceable(*disk.environment.files, path(disk))) return;
-        if (const auto file = disk.environment.files->open(path(disk), OpenMode::read))
-            bytes_.store(static_cast<std::size_t>((*file)->size().value_or(0)), std::memory_order_relaxed);
-    }
+    // Grows the reserve toward `bytes`, as far as the disk allows.
+    KVILT_DECL void refill(std::size_t bytes, const StoreDirectory& disk);
+
+    // Adopts the file left by an earlier process. It may be smaller than the size that reserve() would choose.
+    KVILT_DECL void adopt(const StoreDirectory& disk);
 
     // Shrinks the reserve to `bytes` and deletes the log's spare files.
     template <class Log>
@@ -68,17 +69,10 @@ public:
     }
 
     // Shrinks the reserve to `bytes`.
-    void shrink(std::size_t bytes, const StoreDirectory& disk) {
-        if (bytes != 0) {
-            if (bytes < this->bytes()) static_cast<void>(resize(bytes, disk));
-            return;
-        }
-        bytes_.store(0, std::memory_order_relaxed);
-        static_cast<void>(detail::remove_own(*disk.environment.files, path(disk)));
-    }
+    KVILT_DECL void shrink(std::size_t bytes, const StoreDirectory& disk);
 
-private:
-    static std::string path(const StoreDirectory& disk) { return disk.directory + "/ballast"; }
+    // Retries a Manifest::rewrite() that had no room, and lends it the reserve. Needs the maintainer lock too.
+    KVILT_DECL Result<void> rewrite_manifest(const ManifestState& next, StoreDirectory& disk);
 
     template <class Log>
     static void remove_spares(Log& log) {
@@ -86,21 +80,16 @@ private:
         log.remove_freed();
     }
 
-    [[gnu::noinline]] Result<void> resize(std::size_t bytes, const StoreDirectory& disk) {
-        FileSystem& files = *disk.environment.files;
-        KVILT_TRY_ASSIGN(exists, files.exists(path(disk)));
-        if (exists) KVILT_TRY(detail::check_replaceable(files, path(disk)));
-        KVILT_TRY_ASSIGN(file, files.open(path(disk), exists ? OpenMode::write : OpenMode::create));
-        KVILT_TRY(file->reserve(bytes));
-        KVILT_TRY(file->resize(bytes));
-        bytes_.store(bytes, std::memory_order_relaxed);
-        return {};
-    }
+private:
+    static std::string path(const StoreDirectory& disk) { return disk.directory + "/ballast"; }
 
-    typename Threads::template Atomic<std::size_t> bytes_{0};
+    KVILT_DECL Result<void> resize(std::size_t bytes, const StoreDirectory& disk);
+
+    std::atomic<std::size_t> bytes_{0};
 };
 
-KVILT_PRECOMPILED(ReservedSpace<threads::One>);
-KVILT_PRECOMPILED(ReservedSpace<threads::Many>);
-
 } // namespace kvilt::engine
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/engine/space/reserved_space.ipp>
+#endif

@@ -1,0 +1,67 @@
+// Makes an engine writable again after a failed WAL write, WAL sync or manifest edit.
+// docs/decisions/0080-reclamation-follows-free-space.md
+#pragma once
+
+#include <kvilt/detail/engine/write/writer.hpp>
+
+namespace kvilt::engine {
+
+// Writes the manifest, and every segment that may not be durable, to new files. The caller then clears the failure.
+template <class P>
+    requires P::durable
+[[gnu::cold]] Result<void> rewrite_log(State<P>& state, Writer<P>& writer) KVILT_REQUIRES(maintainer_lock)
+    KVILT_EXCLUDES(writer_lock) {
+    Manifest& manifest = state.manifest();
+    // A deferred manifest lists the recovered segments as durable, so it has to wait until they are.
+    if (!manifest.deferred()) KVILT_TRY(manifest.rewrite(manifest.state()));
+    const detail::MutexLock syncing(state.syncer);
+    const detail::MutexLock writing(state.writer);
+    KVILT_TRY(state.log->rewrite_to_new_file());
+    if (manifest.deferred()) {
+        KVILT_TRY(manifest.rewrite(manifest.state()));
+        if constexpr (P::tables) state.tables->remove_leftovers();
+    }
+    return writer.begin_segment();
+}
+
+// Checks that rewrite_log() is safe without an operator and is likely to fit, and releases the reserve for it.
+template <class P>
+    requires P::durable
+[[gnu::cold]] Result<void> prepare_to_resume(State<P>& state) KVILT_EXCLUDES(writer_lock) {
+    KVILT_TRY(state.check_present());
+    const detail::MutexLock lock(state.writer);
+    auto& log = *state.log;
+    std::vector<SegmentNumber> unsynced;
+    std::size_t bytes = 0;
+    for (const SegmentNumber number : log.segments())
+        if (LogPosition{number, static_cast<std::uint32_t>(log.used_bytes(number))} > log.synced()) {
+            unsynced.push_back(number);
+            bytes = std::max(bytes, log.used_bytes(number));
+        }
+    state.free_ready();
+    KVILT_TRY(state.reserved_space.reserve(bytes + 128_KiB, state.disk, log));
+    state.reserved_space.shrink(0, state.disk, log);
+    // The kernel may have dropped mapped pages that it failed to write.
+    for (const SegmentNumber number : unsynced) KVILT_TRY(log.verify_frames({number, 0}));
+    return {};
+}
+
+// Resumes an engine that a full disk has made read-only, and does nothing to any other. Returns Errc::full if there is
+// still no room.
+template <class P>
+[[gnu::noinline]] Result<void> resume_after_full_disk([[maybe_unused]] State<P>& state,
+                                                      [[maybe_unused]] Writer<P>& writer)
+    KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+    if constexpr (P::durable) {
+        if (!state.resumes_by_itself()) return {};
+        if (state.shard_group != nullptr) return state.shard_group->resume_after_full_disk();
+        const detail::MutexLock lock(state.maintainer);
+        if (!state.resumes_by_itself()) return {}; // another thread was first
+        KVILT_TRY(prepare_to_resume(state));
+        KVILT_TRY(rewrite_log(state, writer));
+        state.health.clear_failure();
+    }
+    return {};
+}
+
+} // namespace kvilt::engine

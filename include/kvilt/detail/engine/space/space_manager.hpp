@@ -1,0 +1,179 @@
+// Decides which writes of an LSM store may use the remaining disk space, and when space must be reclaimed first.
+// docs/decisions/0080-reclamation-follows-free-space.md
+#pragma once
+
+#include <kvilt/detail/engine/space/reserved_space.hpp>
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+
+namespace kvilt::engine {
+
+// A write that finds no room takes the store from `available` or `full` through `wanted` and `reclaiming`. It retries
+// in `full` if that freed enough space, and otherwise in `exhausted`.
+enum class SpaceState : std::uint8_t {
+    available,  // every write may use the active segment
+    full,       // the rest of the active segment is kept for erases, so a put needs a new segment
+    wanted,     // a write is waiting for space to be reclaimed
+    reclaiming, // maintenance needs all of the free space, so every write waits
+    exhausted,  // nothing more can be reclaimed, so the next write that finds no room fails
+};
+
+// 1. Memtables and SSTables are limited to small fractions of the budget: the store's own size plus the free space.
+// 2. A put starts a segment only if the disk keeps its headroom, which is enough free space to flush the whole WAL
+//    during an incremental merge. The headroom is checked but not allocated, so flushes and compactions can use it.
+// 3. A write fails for lack of space only in the state `exhausted`, and so never because of reclaimable garbage.
+// 4. The file system's estimate of the free space can be too low, for example for root, so it never fails a write by
+//    itself. Before the write fails, the headroom is allocated for a moment.
+// 5. Erases may also use a small reserve, which is allocated and so is safe from other programs.
+//
+// A ring node has no headroom, and keeps its reserve for metadata instead (see start_segment_for_metadata()).
+//
+// The caller holds the writer lock, except where noted.
+class SpaceManager {
+public:
+    static constexpr std::size_t unlimited = ~std::size_t{0};
+
+    // The files of the write-ahead log. See LogPolicy and log::WithHistory for the last three functions.
+    class Wal {
+    public:
+        // Starts a segment of at most `segment_bytes`, unless a frame of `body_bytes` needs more.
+        virtual Result<void> start_segment(std::size_t body_bytes, std::size_t segment_bytes) = 0;
+        virtual void limit_spare_bytes(std::size_t bytes) = 0;
+        virtual void remove_freed() = 0;
+        virtual bool drop_history() = 0;
+
+    protected:
+        ~Wal() = default;
+    };
+
+    enum class Reserve : std::uint8_t { none, for_erases, for_metadata };
+
+    struct Options {
+        Reserve reserve = Reserve::for_erases;
+        std::size_t memtable_bytes_max = 0;
+        std::size_t segment_bytes_min = 0;
+        std::size_t shards = 1; // the number of engines that share the free space
+    };
+
+    // The disk space that the store takes.
+    struct Usage {
+        std::size_t table_bytes = 0;
+        std::size_t largest_table_bytes = 0;
+        std::size_t log_bytes = 0;       // all WAL files, including their unused parts
+        std::size_t unflushed_bytes = 0; // the frames in those files
+    };
+
+    SpaceManager(const Options& options, const StoreDirectory& disk, ReservedSpace& reserve) noexcept
+        : options_(options), disk_(disk), reserve_(reserve) {}
+
+    // ---- callable from any thread
+
+    SpaceState state() const noexcept { return state_.load(std::memory_order_relaxed); }
+    bool is_short() const noexcept { return state() != SpaceState::available; }
+    bool has_waiting_writes() const noexcept {
+        return state() == SpaceState::wanted || state() == SpaceState::reclaiming;
+    }
+
+    // Updates the budget of a store that takes `own_bytes`, and returns the free space, which may be `unlimited`.
+    KVILT_DECL std::size_t measure(std::size_t own_bytes);
+
+    // Whether invariants 2 to 5 apply. On a disk of unknown size, a small store is exempt.
+    bool keeps_headroom() const noexcept { return keeps_headroom_.load(std::memory_order_relaxed); }
+
+    // These are as of the last measure().
+    std::size_t free_share_bytes() const noexcept { return free_share_bytes_.load(std::memory_order_relaxed); }
+    KVILT_DECL std::size_t memtable_bytes_max() const noexcept;
+    KVILT_DECL std::size_t table_bytes_max() const noexcept;
+
+    // ---- writes
+
+    // Starts a segment for a frame of `body_bytes`, which contains a put if `grows` is set. Returns false if the write
+    // must wait for space to be reclaimed and then retry.
+    KVILT_DECL Result<bool> start_segment(Wal& wal, const Usage& usage, std::size_t body_bytes, bool grows);
+
+    // Replaces start_segment() while no further memtable can be frozen. The write normally waits for the flush. If that
+    // has no room even after reclaiming space, a put fails, and an erase continues in the full memtable.
+    KVILT_DECL Result<bool> handle_full_memtables(Wal& wal, const Usage& usage, std::size_t body_bytes, bool grows);
+
+    // Starts the first segment after resume(), which must work without the headroom.
+    KVILT_DECL Result<void> start_segment_to_resume(Wal& wal, const Usage& usage);
+
+    // ---- reclamation; the caller also holds the maintainer lock
+
+    // Asks for all garbage to be reclaimed, because a flush had no room.
+    void note_flush_failed() noexcept { want(unlimited, 0); }
+
+    // The free space at which reclamation for the waiting writes may stop.
+    std::size_t wanted_bytes() const noexcept { return wanted_bytes_; }
+
+    // Makes all writes wait until end_reclaiming(), which restores the previous state and as much of the reserve as
+    // fits.
+    KVILT_DECL void begin_reclaiming() noexcept;
+    KVILT_DECL void end_reclaiming(const Usage& usage);
+
+    // Whether the waiting writes are known to fit now. This takes less than wanted_bytes(), which includes a margin.
+    KVILT_DECL bool has_enough(const Usage& usage) const;
+
+    // Lets the waiting writes retry. With `has_enough`, they wait again if something else takes the space first.
+    KVILT_DECL void release_waiting_writes(bool has_enough) noexcept;
+
+    // ---- ring nodes
+
+    bool reserves_for_metadata() const noexcept { return options_.reserve == Reserve::for_metadata; }
+
+    // Keeps the rest of the active segment for metadata.
+    void note_full() noexcept { enter(SpaceState::full); }
+
+    // Allocates the reserve. Its size grows with the amount of data, because a membership change writes one member
+    // table for every 32 MiB that it moves.
+    KVILT_DECL Result<void> fill_metadata_reserve(Wal& wal, const Usage& usage);
+
+    // Starts a segment in the reserve. Returns false if the reserve is used up.
+    KVILT_DECL bool start_segment_for_metadata(Wal& wal, std::size_t body_bytes);
+
+private:
+    static constexpr std::size_t small_store_bytes = 8_MiB;
+
+    // How the file system's estimate of the free space compares with what can be allocated.
+    enum class Estimate : std::uint8_t { right, too_low, too_high };
+
+    // The size of the next segment, and the free space that must remain beside it.
+    struct Plan {
+        std::size_t segment_bytes;
+        std::size_t headroom_bytes;
+        std::size_t free_bytes_min; // for both, and for the part of the reserve that is missing
+    };
+
+    void enter(SpaceState next) noexcept { state_.store(next, std::memory_order_relaxed); }
+    KVILT_DECL void want(std::size_t free_bytes, std::size_t body_bytes) noexcept;
+
+    KVILT_DECL Plan plan(const Usage& usage, std::size_t free_bytes, std::size_t body_bytes) const noexcept;
+    KVILT_DECL Result<void> start_without_headroom(Wal& wal, const Usage& usage, std::size_t body_bytes);
+    KVILT_DECL bool start_segment_for_erase(Wal& wal, const Usage& usage, std::size_t body_bytes);
+    KVILT_DECL bool start_in_reserve(Wal& wal, std::size_t body_bytes, std::size_t step, std::size_t kept_bytes);
+
+    static std::size_t erase_reserve_bytes(const Usage& usage) noexcept {
+        return ReservedSpace::bytes_for_erases(usage.table_bytes + usage.unflushed_bytes);
+    }
+    KVILT_DECL std::size_t metadata_reserve_bytes_min() const noexcept;
+
+    const Options options_;
+    const StoreDirectory& disk_;
+    ReservedSpace& reserve_;
+    std::atomic<SpaceState> state_{SpaceState::available};
+    SpaceState before_reclaiming_ = SpaceState::available;
+    std::atomic<bool> keeps_headroom_{false};
+    Estimate estimate_ = Estimate::right; // as of the last attempt to start a segment
+    std::atomic<std::size_t> free_share_bytes_{unlimited};
+    std::atomic<std::size_t> budget_bytes_{unlimited};
+    std::size_t wanted_bytes_ = 0;
+    std::size_t waiting_body_bytes_ = 0; // the largest frame that is waiting
+};
+
+} // namespace kvilt::engine
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/engine/space/space_manager.ipp>
+#endif

@@ -1,0 +1,181 @@
+// Definitions for space_manager.hpp.
+#pragma once
+
+#include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/engine/space/space_manager.hpp>
+
+#include <algorithm>
+#include <bit>
+
+namespace kvilt::engine {
+
+KVILT_DECL std::size_t SpaceManager::measure(std::size_t own_bytes) {
+    if (reserves_for_metadata()) return unlimited;
+    const std::size_t free = disk_.free_bytes().value_or(unlimited);
+    const bool is_known = free != unlimited;
+    free_share_bytes_.store(is_known ? free / options_.shards : unlimited, std::memory_order_relaxed);
+    budget_bytes_.store(is_known ? own_bytes + free / options_.shards : unlimited, std::memory_order_relaxed);
+    if (is_known && options_.reserve == Reserve::for_erases) keeps_headroom_.store(true, std::memory_order_relaxed);
+    return free;
+}
+
+KVILT_DECL std::size_t SpaceManager::memtable_bytes_max() const noexcept {
+    return std::min(options_.memtable_bytes_max, 2 * table_bytes_max());
+}
+
+KVILT_DECL std::size_t SpaceManager::table_bytes_max() const noexcept {
+    return std::max<std::size_t>(budget_bytes_.load(std::memory_order_relaxed) / 64, 128_KiB);
+}
+
+KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage, std::size_t body_bytes, bool grows) {
+    KVILT_ASSERT(state() != SpaceState::reclaiming);
+    std::size_t free = measure(usage.table_bytes + usage.log_bytes);
+    if (options_.reserve == Reserve::for_erases && usage.table_bytes + usage.unflushed_bytes >= small_store_bytes)
+        keeps_headroom_.store(true, std::memory_order_relaxed);
+    if (!keeps_headroom()) {
+        KVILT_TRY(start_without_headroom(wal, usage, body_bytes));
+        return true;
+    }
+    if (free < plan(usage, free, body_bytes).free_bytes_min) {
+        ReservedSpace::remove_spares(wal);
+        free = disk_.free_bytes().value_or(unlimited);
+    }
+    const Plan next = plan(usage, free, body_bytes);
+    const bool fits = free >= next.free_bytes_min;
+    const bool is_last_try = state() == SpaceState::exhausted;
+    Result<void> begun;
+    // Allocating the headroom could make a running merge fail, so it is avoided while the estimate can be trusted.
+    if (fits || is_last_try || estimate_ == Estimate::too_low) {
+        const std::size_t reserve = erase_reserve_bytes(usage);
+        begun = reserve_.reserve(reserve + (fits ? 0 : next.headroom_bytes + next.segment_bytes), disk_, wal);
+        if (begun) begun = wal.start_segment(body_bytes, next.segment_bytes);
+        if (!fits) reserve_.shrink(reserve, disk_);
+        estimate_ = begun && !fits ? Estimate::too_low : Estimate::right;
+        if (begun) {
+            enter(SpaceState::available);
+            return true;
+        }
+        if (begun.error() != Errc::full) return std::unexpected(std::move(begun).error());
+        if (fits && disk_.free_bytes().value_or(unlimited) >= next.free_bytes_min) estimate_ = Estimate::too_high;
+    }
+    if (!grows && start_segment_for_erase(wal, usage, body_bytes)) return true;
+    if (!is_last_try) {
+        // Under a quota, for example, the estimate cannot tell when there is enough space.
+        want(estimate_ == Estimate::too_high ? unlimited : next.free_bytes_min + next.headroom_bytes / 2, body_bytes);
+        return false;
+    }
+    enter(SpaceState::full);
+    return std::unexpected(std::move(begun).error());
+}
+
+KVILT_DECL Result<bool> SpaceManager::handle_full_memtables(Wal& wal, const Usage& usage, std::size_t body_bytes,
+                                                            bool grows) {
+    if (state() != SpaceState::exhausted) return false;
+    if (!grows && start_segment_for_erase(wal, usage, body_bytes)) return true;
+    enter(SpaceState::full);
+    return failure(Errc::full, "flush", disk_.directory + ": free some disk space", ENOSPC);
+}
+
+KVILT_DECL Result<void> SpaceManager::start_segment_to_resume(Wal& wal, const Usage& usage) {
+    return keeps_headroom() ? wal.start_segment(1, 32_KiB) : start_without_headroom(wal, usage, 1);
+}
+
+KVILT_DECL void SpaceManager::begin_reclaiming() noexcept {
+    KVILT_ASSERT(keeps_headroom());
+    if (state() != SpaceState::reclaiming) before_reclaiming_ = state(); // an exception may have ended the last attempt
+    enter(SpaceState::reclaiming);
+}
+
+KVILT_DECL void SpaceManager::end_reclaiming(const Usage& usage) {
+    KVILT_ASSERT(state() == SpaceState::reclaiming);
+    enter(before_reclaiming_);
+    reserve_.refill(erase_reserve_bytes(usage), disk_);
+}
+
+KVILT_DECL bool SpaceManager::has_enough(const Usage& usage) const {
+    const std::size_t free = disk_.free_bytes().value_or(0);
+    return estimate_ != Estimate::too_high && free >= plan(usage, free, waiting_body_bytes_).free_bytes_min;
+}
+
+KVILT_DECL void SpaceManager::release_waiting_writes(bool has_enough) noexcept {
+    if (state() == SpaceState::wanted) enter(has_enough ? SpaceState::full : SpaceState::exhausted);
+}
+
+KVILT_DECL Result<void> SpaceManager::fill_metadata_reserve(Wal& wal, const Usage& usage) {
+    KVILT_ASSERT(reserves_for_metadata());
+    const auto share = std::min<std::size_t>(std::bit_floor((usage.table_bytes + usage.log_bytes) / 256), 64_MiB);
+    return reserve_.reserve(metadata_reserve_bytes_min() + share / 64_KiB * 64_KiB, disk_, wal);
+}
+
+KVILT_DECL bool SpaceManager::start_segment_for_metadata(Wal& wal, std::size_t body_bytes) {
+    const std::size_t step = std::max(metadata_reserve_bytes_min() / 4, body_bytes + 4_KiB);
+    return wal.start_segment(body_bytes, step) || start_in_reserve(wal, body_bytes, step, 0);
+}
+
+KVILT_DECL void SpaceManager::want(std::size_t free_bytes, std::size_t body_bytes) noexcept {
+    KVILT_ASSERT(keeps_headroom());
+    if (state() != SpaceState::wanted) wanted_bytes_ = waiting_body_bytes_ = 0;
+    wanted_bytes_ = std::max(wanted_bytes_, free_bytes);
+    waiting_body_bytes_ = std::max(waiting_body_bytes_, body_bytes);
+    enter(SpaceState::wanted);
+}
+
+KVILT_DECL SpaceManager::Plan SpaceManager::plan(const Usage& usage, std::size_t free_bytes,
+                                                 std::size_t body_bytes) const noexcept {
+    const std::size_t reserve = erase_reserve_bytes(usage);
+    const std::size_t largest = usage.largest_table_bytes;
+    // An incremental merge writes up to three files before it deletes any. A purge needs room for one.
+    const std::size_t for_merge = std::min(3 * std::min(largest, table_bytes_max()), usage.table_bytes);
+    std::size_t headroom = std::max(largest, for_merge + usage.unflushed_bytes);
+    // Smaller segments make use of the last of the free space.
+    const std::size_t surplus = free_bytes - std::min(free_bytes, headroom + reserve);
+    const std::size_t segment =
+        std::min(std::max<std::size_t>({surplus / 4, headroom / 16, 32_KiB}), memtable_bytes_max() / 2);
+    const std::size_t written = std::max(segment, body_bytes);
+    headroom += written;
+    headroom += headroom / 16 + 16_KiB; // for filters, indexes and the manifest
+    const std::size_t missing = reserve - std::min(reserve, reserve_.bytes());
+    return {segment, headroom, headroom + missing + written + segment}; // the worker prepares a spare segment
+}
+
+KVILT_DECL Result<void> SpaceManager::start_without_headroom(Wal& wal, const Usage& usage, std::size_t body_bytes) {
+    auto begun = reserves_for_metadata() ? fill_metadata_reserve(wal, usage) : Result<void>();
+    if (begun) begun = wal.start_segment(body_bytes, memtable_bytes_max() / 2);
+    if (reserves_for_metadata())
+        enter(!begun && begun.error() == Errc::full ? SpaceState::full : SpaceState::available);
+    return begun;
+}
+
+// Starts a small segment, preferably in the free space that no flush or purge needs, and otherwise in the reserve. Half
+// of the reserve is left for reclaiming space. Once that has been tried, only erases can free more, so they may use it
+// all.
+KVILT_DECL bool SpaceManager::start_segment_for_erase(Wal& wal, const Usage& usage, std::size_t body_bytes) {
+    const bool is_last_try = state() == SpaceState::exhausted;
+    const std::size_t reserve = erase_reserve_bytes(usage);
+    const std::size_t step = std::max(reserve / 8, round_up(body_bytes + 1_KiB, 4_KiB));
+    const std::size_t needed = std::max(usage.largest_table_bytes, usage.unflushed_bytes + step);
+    const bool has_surplus = disk_.free_bytes().value_or(0) >= needed + needed / 16 + 2 * step;
+    reserve_.adopt(disk_);
+    const bool begun = ((has_surplus || is_last_try) && wal.start_segment(body_bytes, step)) ||
+                       start_in_reserve(wal, body_bytes, step, is_last_try ? 0 : reserve / 2);
+    if (begun && state() != SpaceState::wanted) enter(SpaceState::full);
+    return begun;
+}
+
+// Releases the reserve in small steps. Otherwise a flush would take all of the freed space.
+KVILT_DECL bool SpaceManager::start_in_reserve(Wal& wal, std::size_t body_bytes, std::size_t step,
+                                               std::size_t kept_bytes) {
+    for (std::size_t left = reserve_.bytes(); left != 0;) {
+        left -= std::min(left, step);
+        if (left < kept_bytes) break;
+        reserve_.shrink(left, disk_, wal);
+        if (wal.start_segment(body_bytes, step)) return true;
+    }
+    return false;
+}
+
+KVILT_DECL std::size_t SpaceManager::metadata_reserve_bytes_min() const noexcept {
+    return std::max<std::size_t>(4 * options_.segment_bytes_min, 64_KiB);
+}
+
+} // namespace kvilt::engine

@@ -1,0 +1,190 @@
+// Runs stores with default options on small, real disks. See docs/guides/disk_space.md for the long runs.
+#include <kvilt/database.hpp>
+#include <kvilt/map.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../from_environment.hpp"
+#include "../../small_disk.hpp"
+#include "../../stores.hpp"
+#include <cstring>
+#include <random>
+#include <string>
+#include <thread>
+#include <vector>
+
+using namespace kvilt;
+
+namespace {
+
+using test_stores::ArtLog;
+using test_stores::SharedExpiringLog;
+using test_stores::SharedTree;
+using test_stores::Tree;
+using TreeShards = test_stores::HashShards<SharedTree>;
+
+template <class T>
+std::string error_of(const Result<T>& result) {
+    return result ? "" : result.error().message();
+}
+
+std::string key_of(std::uint64_t number) { return std::to_string(1'000'000'000'000'000 + number); }
+
+// Fills 40 % of a disk with keys and values, overwrites them, and checks the last value of each key.
+template <class S>
+void overwrite(bool in_order) {
+    const std::size_t disk_bytes = from_environment("KVILT_DISK_MIB", 8) << 20;
+    const char* const type = std::getenv("KVILT_DISK_TYPE");
+    const SmallDisk disk(disk_bytes >> 20, type == nullptr ? "tmpfs" : type);
+    if (!disk) return;
+    auto store = S::open(disk.store()).value();
+    std::string value(from_environment("KVILT_VALUE_BYTES", 4000), 'v');
+    const std::size_t entries_per_disk = disk_bytes / (key_of(0).size() + value.size());
+    std::vector<std::uint64_t> last(entries_per_disk * from_environment("KVILT_LIVE_PERCENT", 40) / 100);
+    const std::uint64_t puts = last.size() + entries_per_disk * from_environment("KVILT_DISK_WRITES", 2);
+    std::mt19937_64 random(test_seed());
+    for (std::uint64_t put = 0; put < puts; ++put) {
+        const std::uint64_t key = (in_order ? put : put < last.size() ? put * 2'147'483'647 : random()) % last.size();
+        std::memcpy(value.data(), &put, sizeof put);
+        if (const auto done = store.put(key_of(key), value); !done)
+            FAIL("put ", put, " of ", puts, ": ", error_of(done));
+        last[key] = put;
+    }
+    CHECK(store.stats().runs < 100);
+    REQUIRE(error_of(store.close()) == "");
+    store = S::open(disk.store()).value();
+    for (std::uint64_t key = 0; key < last.size(); ++key) {
+        std::memcpy(value.data(), &last[key], sizeof last[key]);
+        if (store.get(key_of(key)).value() != value) FAIL("key ", key, " has the wrong value");
+    }
+}
+
+template <class Target>
+std::uint64_t put_until_full(Target& target) {
+    for (std::uint64_t count = 0;; ++count)
+        if (const auto put = target.put(key_of(count * 7919 % 100'000), std::string(4000, 'v')); !put) {
+            REQUIRE_MESSAGE(put.error() == Errc::full, error_of(put));
+            return count;
+        }
+}
+
+} // namespace
+
+TEST_CASE_TEMPLATE("random overwrites never fill a small disk", S, Database, SharedTree, Tree, TreeShards, ArtLog,
+                   SharedExpiringLog) {
+    overwrite<S>(false);
+}
+
+TEST_CASE_TEMPLATE("sequential overwrites never fill a small disk", S, Database, ArtLog) { overwrite<S>(true); }
+
+TEST_CASE_TEMPLATE("concurrent overwrites never fill a small disk", S, Database, TreeShards, SharedExpiringLog) {
+    const SmallDisk disk(16);
+    if (!disk) return;
+    auto store = S::open(disk.store()).value();
+    std::string errors[4];
+    std::vector<std::thread> writers;
+    for (std::string& error : errors)
+        writers.emplace_back([&store, &error, random = std::mt19937_64(test_seed() + writers.size())]() mutable {
+            for (auto left = 1000 * from_environment("KVILT_DISK_WRITES", 2); left > 0 && error.empty(); --left)
+                error = error_of(store.put(key_of(random() % 1600), std::string(4000, 'v')));
+        });
+    for (std::thread& writer : writers) writer.join();
+    for (const std::string& error : errors) CHECK(error == "");
+}
+
+TEST_CASE_TEMPLATE("overwrites continue after another program has taken most of the disk", S, Database, ArtLog) {
+    const SmallDisk disk(128);
+    if (!disk) return;
+    auto store = S::open(disk.store()).value();
+    for (std::uint64_t n = 0; n < 4000; ++n) {
+        if (n == 1000) {
+            disk.fill();
+            disk.leave(1_MiB);
+        }
+        REQUIRE(error_of(store.put(key_of(n % 100), std::string(4000, 'v'))) == "");
+    }
+}
+
+TEST_CASE_TEMPLATE("puts resume by themselves after erases on a full disk", S, Database, Tree, TreeShards, ArtLog) {
+    const SmallDisk disk(6);
+    if (!disk) return;
+    auto store = S::open(disk.store()).value();
+    const std::uint64_t count = put_until_full(store);
+    CHECK(count * 4000 > 3_MiB);
+    for (std::uint64_t n = 0; n < count; n += 2) REQUIRE(error_of(store.erase(key_of(n * 7919 % 100'000))) == "");
+    for (std::uint64_t n = 0; n < count / 4; ++n)
+        REQUIRE(error_of(store.put("new" + key_of(n), std::string(4000, 'v'))) == "");
+}
+
+TEST_CASE("a closed store opens, erases, drops a map and writes again after another program has filled the disk") {
+    for (const bool has_tables : {true, false})
+        for (const std::uint64_t rows : {300U, 1500U}) {
+            INFO(has_tables, " ", rows);
+            const SmallDisk disk(12);
+            if (!disk) return;
+            const auto open = [&] {
+                return has_tables ? Database::open(disk.store()).value()
+                                  : Database(SharedExpiringLog::open(disk.store()).value());
+            };
+            {
+                auto db = open();
+                auto cache = Map<std::string, std::string>::open(db, "cache").value();
+                for (std::uint64_t n = 0; n < rows; ++n) cache.put(key_of(n), std::string(4000, 'v')).value();
+                db.put("kept", "value").value();
+            }
+            for (std::uint64_t run = 0; run < 10; ++run) {
+                disk.fill();
+                auto db = open();
+                REQUIRE(error_of(Map<std::string, std::string>::open(db, "cache").value().erase(key_of(run))) == "");
+                REQUIRE(error_of(db.close()) == "");
+            }
+            auto db = open();
+            REQUIRE(error_of(drop_map(db, "cache")) == "");
+            CHECK(put_until_full(db) > rows / 4);
+            CHECK(db.get("kept").value() == "value");
+        }
+}
+
+TEST_CASE_TEMPLATE("a store without a reserve opens on a full disk and resumes later", S, Database, TreeShards,
+                   ArtLog) {
+    const SmallDisk disk(8);
+    if (!disk) return;
+    S::open(disk.store()).value().put("old", "value").value();
+    REQUIRE(std::system(("find " + disk.store() + " -name ballast -delete").c_str()) == 0);
+    disk.fill();
+    auto store = S::open(disk.store()).value();
+    CHECK(store.get("old").value() == "value");
+    CHECK(put_until_full(store) == 0);
+    disk.unfill();
+    REQUIRE(error_of(store.put("new", "value")) == "");
+    REQUIRE(error_of(store.close()) == "");
+    store = S::open(disk.store()).value();
+    for (const char* key : {"old", "new"}) CHECK(store.get(key).value() == "value");
+}
+
+TEST_CASE_TEMPLATE("a full Btrfs disk fails writes without a signal, until there is room again", S, Database, ArtLog) {
+    const SmallDisk disk(128, "btrfs");
+    if (!disk) return;
+    auto store = S::open(disk.store()).value();
+    std::uint64_t count = 0;
+    const auto put = [&] { return store.put(key_of(count), std::string(1000, 'v'), {.sync = count % 50 == 0}); };
+    for (const bool reopens : {false, true}) {
+        for (int n = 0; n < 1000; ++n, ++count) REQUIRE(error_of(put()) == "");
+        disk.fill();
+        for (int failures = 0; failures < 3;) {
+            const auto done = put();
+            if (done) ++count;
+            if (!done) REQUIRE_MESSAGE(done.error() == Errc::full, error_of(done));
+            failures += !done;
+        }
+        if (reopens) {
+            static_cast<void>(store.close());
+            disk.fill();
+            store = S::open(disk.store()).value();
+        }
+        disk.unfill();
+        REQUIRE(error_of(put()) == "");
+    }
+    CHECK(error_of(store.verify()) == "");
+    while (count-- > 0) REQUIRE(store.get(key_of(count)).value().has_value());
+}
