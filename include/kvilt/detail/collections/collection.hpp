@@ -89,7 +89,6 @@ struct Definition {
     std::uint32_t tag = 0;
     bool is_tagged = false;
     bool has_unknown_fields = false;
-    bool proves_existence = false;              // whether the collection is readable for as long as the fence holds
     std::shared_ptr<CollectionsInUse> in_use{}; // owns fence.newest
     // Keeps the collection registered as in use. A batch shares ownership of this Definition through the fence, so the
     // registration lasts for as long as the batch exists.
@@ -188,8 +187,8 @@ public:
 
     // The fast path of check_exists().
     bool surely_exists(bool in_snapshot) const noexcept {
-        const Definition& current = definition();
-        return current.proves_existence && current.fence.holds() && !(in_snapshot && may_have_predecessor_);
+        return newest_->load(std::memory_order_acquire) < exists_below_.load(std::memory_order_relaxed) &&
+               !(in_snapshot && may_have_predecessor_);
     }
 
     // Fails with Errc::not_found if the collection has been dropped, and with Errc::incompatible if replication has
@@ -272,6 +271,8 @@ private:
     CollectionUse use_;
     std::uint64_t opened_generation_ = 0;
     mutable std::atomic<const Definition*> current_{nullptr};
+    const std::atomic<std::uint64_t>* newest_ = nullptr; // as in the fences
+    mutable std::atomic<std::uint64_t> exists_below_{0}; // the collection is readable while *newest_ is lower
     mutable std::mutex mutex_{};
     mutable std::vector<std::shared_ptr<Definition>> definitions_{}; // other threads may still use old ones
 };
@@ -318,6 +319,14 @@ template <class Backend>
         return collection.check_exists_in(read, !InTransaction<Backend>);
     }
     return {};
+}
+
+// The slow path of read_row(), which is kept out of line so that it costs lookups no registers.
+template <class Backend, class Row>
+[[gnu::cold, gnu::noinline]] void check_absent_row(const Backend& backend, const Collection& collection,
+                                                   const typename Backend::ReadPoint* snapshot, Row& row) {
+    if (auto exists = collections::check_exists(backend, collection, {snapshot}); !exists)
+        detail::set_error(row, exists.error());
 }
 
 // The callback of read_row(). Its common path ends in a tail call, so that it needs no stack frame when a type-erased
@@ -381,8 +390,7 @@ Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const C
     } else if (*present) {
         decoder.finish(key);
     } else if (!collections::surely_exists<Backend>(collection, at)) [[unlikely]] {
-        if (auto exists = collections::check_exists(backend, collection, at); !exists)
-            detail::set_error(row, exists.error());
+        collections::check_absent_row(backend, collection, at.snapshot, row);
     }
     return row;
 }

@@ -148,7 +148,7 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
     unrecorded_ = declare(stored.entry, *program_) != stored.entry;
     may_have_predecessor_ = stored.entry.number != derive_number({.name = stored.entry.name}, "rows");
     opened_generation_ = stored.entry.generation;
-    install(stored, std::move(history));
+    newest_ = install(stored, std::move(history))->fence.newest;
 }
 
 KVILT_DECL void Collection::make_draft(std::optional<Error> restriction) {
@@ -287,7 +287,6 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
     const CatalogueEntry& entry = next.entry;
     if (entry.kind != program_->kind || entry.key != program_->key) // replication may have replaced the entry
         return failure(Errc::incompatible, "write", "it is a " + entry.kind + " with keys of type " + entry.key);
-    next.proves_existence = !program_->is_shared;
     KVILT_TRY_ASSIGN(declared, declare(entry, *program_));
     if (needs_history) {
         KVILT_TRY_ASSIGN(history, SchemaHistory::open(declared, program_));
@@ -326,6 +325,8 @@ KVILT_DECL const Definition* Collection::install(const StoredEntry& stored,
             Error{allowed.error().code, 0, "use collection", stored.entry.name + ": " + allowed.error().subject};
     const std::lock_guard lock(mutex_);
     definitions_.push_back(next);
+    const bool is_readable = stored.entry.kind == program_->kind && stored.entry.key == program_->key;
+    exists_below_.store(is_readable && !program_->is_shared ? next->fence.generation + 1 : 0);
     current_.store(next.get(), std::memory_order_release);
     return next.get();
 }
