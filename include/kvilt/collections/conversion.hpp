@@ -220,7 +220,10 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     if constexpr (may_upgrade) {
         work.upgrade = run_upgrade<>;
         work.erase = erase_number<>;
-        if constexpr (!std::is_same_v<Indexes, NoIndexes>) work.entries_of = Indexes::entries_of_encoded;
+        if constexpr (!std::is_same_v<Indexes, NoIndexes>) {
+            work.entries_of = Indexes::entries_of_encoded;
+            if constexpr (Indexes::has_computed_keys) work.find_stale_index = find_stale_index<>;
+        }
         if constexpr (sizeof...(Functions) != 0) work.move_staged = move_staged_rows<>;
         if constexpr ((takes_transaction<Functions> || ...)) work.begin = UpgradeTransactionOf<S>::begin;
     } else if constexpr (rewrites_rows<S> && Provides<BackendOf<S>, Capability::type_erased>) {

@@ -32,6 +32,7 @@ template Result<void> complete_batch<>(const Batch&, const detail::BatchTarget&)
 template Result<void> run_upgrade<>(const Catalogue&, std::span<Opener>);
 template Result<void> move_staged_rows<>(const RowWork&, const Definition&, bool);
 template Result<void> erase_number<>(const RowWork&, std::uint64_t);
+template Result<const CatalogueIndex*> find_stale_index<>(const RowWork&, const Definition&, const Declaration&);
 template Result<std::uint64_t> convert_rows<>(detail::AnyBackend&, const Collection&);
 template Result<void> rename_entry<>(const Catalogue&, detail::AnyBackend&, std::string_view, std::string_view,
                                      std::string_view);

@@ -306,4 +306,16 @@ TEST_CASE("all entries of a row follow its TTL") {
     CHECK(posts.verify().value() == 0);
 }
 
+TEST_CASE("open() notices a computed key whose function has changed without its version") {
+    using Edited = Posts<UniqueIndex<computed<"folded", 1, title_of>>, kvilt::Index<title_length>>;
+    InMemory store;
+    for (int id = 0; id < 40; ++id) FirstFolded::open(store, "posts").value().put({id, {}, std::to_string(id)}).value();
+    CHECK(Edited::open(store, "posts")); // the functions agree on digits
+    FirstFolded::open(store, "posts").value().put({40, {}, "Capital"}).value();
+    const auto refused = Edited::open(store, "posts");
+    REQUIRE_FALSE(refused.has_value());
+    CHECK(refused.error().subject.contains("raise the version"));
+    CHECK(FirstFolded::open(store, "posts").value().verify().value() == 41);
+}
+
 } // namespace multi_valued_test

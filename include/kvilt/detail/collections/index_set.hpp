@@ -46,6 +46,7 @@ class IndexSet {
 
 public:
     static constexpr std::size_t count = sizeof...(Indexes);
+    static constexpr bool has_computed_keys = (Indexes::is_computed || ...);
     using RowType = Row;
     // A row's entries in each index. Only tables with a multi-valued index pay for the vectors.
     using Entries = std::array<std::conditional_t<multi_valued, std::vector<IndexEntry>, IndexEntry>, count>;

@@ -39,6 +39,7 @@ struct IndexOn {
     static constexpr bool unique = is_unique;
     static constexpr std::size_t size = sizeof...(members);
     static constexpr bool multi_valued = (is_multi_valued<members> || ...);
+    static constexpr bool is_computed = (IsComputed<decltype(members)> || ...);
 
     // The position of the multi-valued field, or `size` if there is none.
     static consteval std::size_t list_position() {

@@ -61,9 +61,13 @@ template <class Lambda>
     requires std::is_class_v<Lambda>
 auto returned_by(Lambda lambda) -> decltype(collections::returned_by(+lambda));
 
+template <class Field>
+concept IsComputed = requires { typename Field::ComputedTag; };
+
 // The type of kvilt::computed. It has the same members as StoredField.
 template <KeyName name, std::uint32_t version, auto function>
 struct ComputedKey {
+    using ComputedTag = void;
     static_assert(name.is_valid(),
                   "kvilt: the name of a computed key must consist of letters, digits and underscores.");
     static_assert(

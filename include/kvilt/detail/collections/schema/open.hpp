@@ -30,6 +30,7 @@ struct RowWork {
     Result<void> (*upgrade)(const Catalogue&, std::span<Opener>) = nullptr;
     Result<void> (*move_staged)(const RowWork&, const Definition&, bool is_alone) = nullptr;
     Result<void> (*erase)(const RowWork&, std::uint64_t number) = nullptr;
+    Result<const CatalogueIndex*> (*find_stale_index)(const RowWork&, const Definition&, const Declaration&) = nullptr;
     // Set if a migration takes a transaction. `store` is the store's own backend. The caller owns the result.
     UpgradeTransaction* (*begin)(void* store, Drafts&) = nullptr;
     void* store = nullptr;

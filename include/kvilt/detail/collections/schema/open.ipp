@@ -140,6 +140,8 @@ public:
         // Each round makes progress, unless programs keep cancelling each other.
         for (std::size_t rounds = 0; rounds < 10'000 * all.size(); ++rounds) {
             for (Opener& one : all) KVILT_TRY(one.load());
+            for (const Opener& one : all)
+                if (rounds == 0) KVILT_TRY(one.check_computed_entries());
             if (lock(all)) continue;
             const Result<bool> done = advance(all);
             if (done == false) continue;
@@ -207,6 +209,21 @@ private:
                                   "the index " + indexes[n].members +
                                       " is declared twice: give each computed key a name of its own"});
         return {};
+    }
+
+    // A function's code cannot be recorded, so this compares its results with the index on a sample of rows. A missing
+    // entry proves nothing while others write, and an unreadable row is left for the read that needs it.
+    Result<void> check_computed_entries() const {
+        if (work_.find_stale_index == nullptr || !exists() || program_->is_shared || history_->has_earlier_stages() ||
+            catalogue_.in_use()->count(stored_.entry.number) != 1 || catalogue_.is_replica() != false)
+            return {};
+        const auto table = Definition::of(catalogue_, stored_, history_, nullptr);
+        const CatalogueIndex* const stale = work_.find_stale_index(work_, *table, *program_).value_or(nullptr);
+        if (stale == nullptr || catalogue_.in_use()->count(stored_.entry.number) != 1) return {};
+        return named({Errc::incompatible, 0, "",
+                      "the index " + stale->members +
+                          " was built by a function with other results: raise the version in its kvilt::computed<>, so "
+                          "that open() rebuilds it"});
     }
 
     // Returns the entry as it should be once the program has opened it, and sets history_.

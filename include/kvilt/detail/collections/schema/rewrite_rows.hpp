@@ -20,6 +20,12 @@ Result<void> move_staged_rows(const RowWork& work, const Definition& table, bool
 template <class Backend = RowBackend>
 Result<void> erase_number(const RowWork& work, std::uint64_t number);
 
+// Returns an index on a computed key that lacks an entry of one of the first or last rows, or null. The function of
+// such an index has changed since it was built, unless someone is writing to the table.
+template <class Backend = RowBackend>
+Result<const CatalogueIndex*> find_stale_index(const RowWork& work, const Definition& table,
+                                               const Declaration& program);
+
 // Rewrites rows from superseded schemas in the program's current schema, and then retires the old schemas. Runs
 // concurrently with writers. Field values do not change, so neither do index entries. Returns the number of rows
 // rewritten.

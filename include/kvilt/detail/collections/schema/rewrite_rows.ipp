@@ -210,6 +210,43 @@ Result<void> erase_number(const RowWork& work, std::uint64_t number) {
 }
 
 template <class Backend>
+Result<const CatalogueIndex*> find_stale_index(const RowWork& work, const Definition& table,
+                                               const Declaration& program) {
+    constexpr int rows_per_end = 16;
+    const Backend backend(*work.backend);
+    const std::string first = rows_of(table.entry);
+    std::vector<const CatalogueIndex*> built; // null for an index that needs no check
+    std::vector<std::string> prefixes;
+    for (const CatalogueIndex& own : program.indexes) {
+        const CatalogueIndex* const index = table.entry.find_index(own);
+        const bool is_checked = index != nullptr && index->state == IndexState::readable && own.members.contains('@');
+        built.push_back(is_checked ? index : nullptr);
+        prefixes.push_back(row_prefix(is_checked ? index->number : 0, table_marker));
+    }
+    const auto check_row = [&](Bytes key, Bytes stored) -> Result<const CatalogueIndex*> {
+        KVILT_TRY_ASSIGN(row, table.is_tagged ? table.history->upgrade(stored) : Result<std::string>(stored));
+        std::vector<std::vector<IndexEntry>> entries(built.size());
+        KVILT_TRY(work.entries_of(row, key.substr(first.size()), prefixes.data(), entries.data()));
+        for (std::size_t n = 0; n < built.size(); ++n)
+            for (std::size_t at = 0; built[n] != nullptr && at < entries[n].size(); ++at) {
+                std::optional<std::string> found;
+                KVILT_TRY(detail::copy_value(backend, entries[n][at].key, found));
+                if (found == entries[n][at].value) continue;
+                found.reset();
+                KVILT_TRY(detail::copy_value(backend, key, found)); // the row may have expired since it was read
+                if (found == stored) return built[n];
+            }
+        return nullptr;
+    };
+    for (std::size_t end = 0; end < 2 * backend.shard_count(); ++end) {
+        auto rows = backend.shard_cursor(end / 2, prefix(first), {});
+        for (int n = 0; n < rows_per_end && (end % 2 == 0 ? rows.next() : rows.prev()); ++n)
+            if (auto stale = check_row(rows.key(), rows.value()); !stale || *stale != nullptr) return stale;
+    }
+    return nullptr;
+}
+
+template <class Backend>
 Result<std::uint64_t> convert_rows(detail::AnyBackend& backend, const Collection& collection) {
     return RowConverter<Backend>(backend, collection).run();
 }
