@@ -189,7 +189,7 @@ public:
 
     /// Adds all puts in `batch`. If the batch contains an erase, the load fails with Errc::invalid_argument.
     void add(const Batch& batch) {
-        add_one([&] { keep_error(batch.check_rows(backend_.get())); });
+        add_one([&] { keep_error(batch.check_entries(backend_.get())); });
         add_one([&] {
             for (const auto& fence : batch.fences()) fences_.require(*fence);
         });
@@ -345,7 +345,7 @@ private:
     // entry is held back, because the next group may start with the same key.
     [[gnu::noinline]] void write_group(bool last) {
         keep_error(creator_.check_is_current());
-        keep_error(pairs_.check_rows(backend_.get()));
+        keep_error(pairs_.check_entries(backend_.get()));
         keep_error(pairs_.check());
         const std::size_t end = last ? pairs_.bytes().size() : last_at_;
         if (error_ || end == 0) return;

@@ -278,10 +278,10 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// plus four times the longest earlier run of the function, so a function that waits for another writer causes a delay
 /// but not a deadlock. On etcd, every attempt is optimistic.
 ///
-/// **Calls that bypass the transaction.** Key-value writes made directly on the store, such as `store.put()`, take
-/// effect immediately and are not rolled back. Inside the function, the following fail with Errc::invalid_argument:
-/// writing to a map or table without `t.in()`, opening a map or table, closing the store, beginning or committing
-/// another transaction on the same store, and calling `t.commit()` or `t.rollback()`.
+/// **Calls that bypass the transaction.** Inside the function, the following fail with Errc::invalid_argument: writing
+/// to the store or to one of its collections other than through `t`, opening a map or table, closing the store,
+/// beginning or committing another transaction on the same store, and calling `t.commit()` or `t.rollback()`. A direct
+/// read returns the latest committed value, and is not checked for conflicts.
 ///
 /// **Fibers.** The function may yield. Until it returns, the calls listed above also fail on the other fibers of its
 /// thread. Explicit transactions have no such restriction; see begin_transaction().

@@ -155,8 +155,6 @@ public:
     // Checks that the entries are valid for `store`, which is about to apply the batch. This rejects writes to another
     // store's collections, because collection numbers are meaningful only within one store.
     KVILT_DECL Result<void> check_entries(const void* store) const;
-    // Like check_entries(), but also rejects collection writes that would bypass this thread's transaction on `store`.
-    KVILT_DECL Result<void> check_rows(const void* store) const;
     /// @endcond
 
     /// Adds a raw record, including its stamp. If the record exceeds the size limits, applying the batch will fail.

@@ -54,12 +54,6 @@ KVILT_DECL Result<void> Batch::check_entries(const void* store) const {
     return {};
 }
 
-KVILT_DECL Result<void> Batch::check_rows(const void* store) const {
-    KVILT_TRY(check_entries(store));
-    if (maps_of_ == nullptr) return {};
-    return detail::RunningTransaction::check_none(store, "apply batch", "write through the transaction instead");
-}
-
 KVILT_DECL void Batch::add_oversized(const Record& record) {
     const Cell& cell = record.cell;
     if (cell.kind == Kind::range_tombstone && cell.value.size() <= value_bytes_max) {

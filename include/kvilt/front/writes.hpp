@@ -191,7 +191,7 @@ public:
         constexpr bool erases = Provides<detail::BackendIn<Derived>, Capability::range_erase>;
         static_assert(erases, "kvilt: this store cannot erase a range of keys. That needs remote::Etcd, or table::Lsm "
                               "or memtable::Art without replication. Erase the keys one by one instead.");
-        KVILT_TRY(detail::BackendAccess::check(self()));
+        KVILT_TRY(check_writable());
         if constexpr (!erases)
             return {};
         else if constexpr (in_transaction())
@@ -224,6 +224,14 @@ private:
     [[gnu::always_inline]] auto& backend() { return detail::BackendAccess::backend(self()); }
     static constexpr bool in_transaction() { return Provides<detail::BackendIn<Derived>, Capability::in_transaction>; }
 
+    [[gnu::always_inline]] Result<void> check_writable() {
+        KVILT_TRY(detail::BackendAccess::check(self()));
+        if constexpr (Provides<detail::BackendIn<Derived>, Capability::transactions> && !in_transaction())
+            return detail::RunningTransaction::check_no_bypass(detail::identity_of(backend()));
+        else
+            return {};
+    }
+
     struct NoValue {};
     template <class Condition, class Self>
     using ResultOfWrite = std::conditional_t<std::same_as<Condition, Always>, typename Self::PutResult, Result<bool>>;
@@ -246,7 +254,7 @@ private:
     template <class Value, class Condition, class Options, class Self = Derived>
     [[gnu::always_inline]] ResultOfWrite<Condition, Self> check_and_write(Bytes key, const Value& value,
                                                                           Condition condition, const Options& options) {
-        KVILT_TRY(detail::BackendAccess::check(self()));
+        KVILT_TRY(check_writable());
         KVILT_TRY(check_no_row_key(key));
         if constexpr (std::same_as<Value, NoValue>)
             return write_bytes(key, std::nullopt, condition, options);
@@ -296,12 +304,12 @@ private:
 
     template <class AnyBatch>
     Result<void> commit(const AnyBatch& batch, const WriteOptions& options) {
-        KVILT_TRY(detail::BackendAccess::check(self()));
+        KVILT_TRY(check_writable());
         if constexpr (in_transaction()) {
             KVILT_TRY(batch.check_entries(backend().store()));
             KVILT_TRY(batch.check_fences()); // fail now, because retrying cannot fix a batch with an old schema
         } else {
-            KVILT_TRY(batch.check_rows(detail::identity_of(backend())));
+            KVILT_TRY(batch.check_entries(detail::identity_of(backend())));
         }
         if constexpr (std::derived_from<AnyBatch, Batch>)
             if (batch.completion() != nullptr) [[unlikely]]

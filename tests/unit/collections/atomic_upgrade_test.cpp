@@ -142,8 +142,12 @@ TEST_CASE("a failed upgrade of several collections changes none of them") {
               t.in(Cities::declare("cities")).put({9, city_of(0)}); // an ignored error
               return Result<void>();
           }) == Errc::exists);
-    CHECK(error_after([&](Transaction<>& t) { return (void)t.contains("raced"), db.put("raced", 1); }) ==
-          Errc::conflict);
+    CHECK(error_after([&](Transaction<>&) { return db.put("direct", 1); }) == Errc::invalid_argument);
+    CHECK(error_after([&](Transaction<>& t) {
+              (void)t.contains("raced");
+              std::thread([&] { db.put("raced", 1).value(); }).join();
+              return Result<void>();
+          }) == Errc::conflict);
     db.erase("raced").value();
     CHECK_THROWS(error_after([](Transaction<>& t) { return t.in(Users::declare("users")).put({}); }));
     for (const char* name : {"cities", "unlisted"})

@@ -183,7 +183,9 @@ TEST_CASE("a long transaction that preserves a TTL retries if another write exte
         CHECK(t.in(visits).update("ann", [](int& count) { ++count; }).value());
         if (++runs > 1) return;
         std::thread(extend).join();
-        for (int n = 0; n < 1'000; ++n) store.put(kvilt::key<int>(n), std::string(200, 'x')).value();
+        std::thread([&] {
+            for (int n = 0; n < 1'000; ++n) store.put(kvilt::key<int>(n), std::string(200, 'x')).value();
+        }).join();
         store.flush().value(); // frees the log, which would show the conflict
     }).value();
     CHECK(runs == 2);

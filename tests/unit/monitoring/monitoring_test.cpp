@@ -442,7 +442,7 @@ TEST_CASE_TEMPLATE("the hook may open maps while the program opens maps or runs 
     const int before = events;
     stall_next_sync();
     CHECK(transact(opened, [&](auto& t) {
-        opened.put("at once", "").value();
+        opened.compact().value();
         CHECK(events == before);
         t.put("later", "");
     }));

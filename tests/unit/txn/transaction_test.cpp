@@ -119,17 +119,15 @@ TEST_CASE("a transaction that always conflicts gives up with a distinct error") 
     int runs = 0;
     const auto result = transact(store,
                                  [&](auto& t) {
-                                     store.put("read", ++runs).value();
-                                     const int read = t.template get<int>("read").value().value();
-                                     store.put("read", -1).value();
+                                     const int read = t.template get<int>("read").value().value_or(0);
+                                     std::thread([&] { store.put("read", ++runs).value(); }).join();
                                      t.put("written", read);
                                  },
                                  {.attempts_max = 3});
     CHECK(result.error() == Errc::conflict);
     CHECK(result.error().message() ==
           "transact: version conflict: concurrent writes changed the data that the transaction read in all 3 attempts: "
-          "make it shorter, read less, or raise .attempts_max; also check that it writes only through its argument, as "
-          "in t.in(map).put(key, value)");
+          "make it shorter, read less, or raise .attempts_max");
     CHECK(runs == 3);
     CHECK(!store.get("written").value());
 }
@@ -213,6 +211,11 @@ TEST_CASE("operations that would bypass a running transaction are rejected") {
             CHECK(orders.put({"ann", 1}).error() == Errc::invalid_argument);
             CHECK(orders.erase("ann", 1).error() == Errc::invalid_argument);
             CHECK(store.apply(batch).error() == Errc::invalid_argument);
+            CHECK(store.apply(Batch()).error() == Errc::invalid_argument);
+            CHECK(store.put("raw", "").error() == Errc::invalid_argument);
+            CHECK(store.put_if_absent("raw", "").error() == Errc::invalid_argument);
+            CHECK(store.erase("raw").error() == Errc::invalid_argument);
+            CHECK(store.erase_range(all()).error() == Errc::invalid_argument);
             CHECK(Orders::open(store, "orders").error() == Errc::invalid_argument);
             CHECK(drop_map(store, "map").error() == Errc::invalid_argument);
             CHECK(store.close().error() == Errc::invalid_argument);
@@ -266,9 +269,11 @@ TEST_CASE("a long transaction succeeds despite many concurrent writes outside it
                 CHECK(t.template get<int>("read7").value() == 7);
                 (void)t.get("absent").value();
                 ++runs;
-                for (int n = 0; n < 5'000; ++n)
-                    store.put("other" + std::to_string(n % 500), std::string(200, 'x')).value();
-                if (runs == 1) store.put(changed, 7).value();
+                std::thread([&] {
+                    for (int n = 0; n < 5'000; ++n)
+                        store.put("other" + std::to_string(n % 500), std::string(200, 'x')).value();
+                    if (runs == 1) store.put(changed, 7).value();
+                }).join();
                 if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>) store.flush().value();
                 t.put("written", runs);
             }).value();
@@ -509,7 +514,6 @@ TEST_CASE("a transaction commits even if another thread keeps changing its read 
         int count = 0;
         for (const auto& [key, value] : t.template scan<int, int>(range(kvilt::key<int>(0), kvilt::key<int>(8))))
             count += 1 + value;
-        store.put("direct", count).value(); // the thread of the transaction is never held back
         writer.await_write();
         t.put("count", count);
     };

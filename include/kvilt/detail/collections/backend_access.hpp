@@ -60,10 +60,7 @@ public:
     // if a transact() callback bypasses its transaction and writes to the store directly.
     Result<void> check(const detail::BackendRef<BackendOf<S>>& backend) const {
         KVILT_TRY(backend.check());
-        return detail::RunningTransaction::check_none(
-            detail::identity_of(*backend), "write",
-            "write through the callback's transaction argument, as in t.in(map).put(key, value); a migration "
-            "gets one by taking a kvilt::Transaction<Store>& as its second parameter");
+        return detail::RunningTransaction::check_no_bypass(detail::identity_of(*backend));
     }
 };
 

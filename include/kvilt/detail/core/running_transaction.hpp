@@ -29,6 +29,13 @@ public:
         return bypasses(operation, advice);
     }
 
+    // The precondition of every write that does not go through a transaction.
+    static Result<void> check_no_bypass(const void* store) {
+        return check_none(store, "write",
+                          "write through the callback's transaction argument, as in t.in(map).put(key, value); a "
+                          "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter");
+    }
+
 private:
     [[gnu::cold, gnu::noinline]] static Result<void> bypasses(const char* operation, const char* advice) {
         return failure(Errc::invalid_argument, operation,

@@ -67,7 +67,7 @@ public:
     const std::string& tag() const noexcept { return tag_; }
     const std::vector<Write>& writes() const noexcept { return writes_; }
     // Every key in this batch starts with a brace, so none can belong to a map or table.
-    Result<void> check_rows(const void*) const {
+    Result<void> check_entries(const void*) const {
         if (has_synced_put_) return kvilt::detail::sync_in_batch();
         return {};
     }

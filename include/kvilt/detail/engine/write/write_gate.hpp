@@ -24,7 +24,7 @@ using kvilt::detail::LeaseClock;
 //
 // 1. Writers call admits() with the writer lock held. Once a thread has closed the gate and then acquired the writer
 //    lock, no other thread commits until the gate opens.
-// 2. The thread that closed the gate is always admitted, so a transaction's function may write directly to the store.
+// 2. The thread that closed the gate is always admitted, so that its transaction can commit.
 // 3. A blocked writer holds none of the store's locks, so reads, snapshots and maintenance continue.
 // 4. The gate is closed under a lease, and any waiting thread reopens it when the lease expires. A transaction that
 //    waits for another writer therefore causes a delay rather than a deadlock.
