@@ -51,4 +51,5 @@ add_test(NAME bench_gossip COMMAND bench_gossip 20 3 0.1)
 add_test(NAME bench_scale COMMAND bench_scale 1000)
 add_test(NAME bench_upgrade COMMAND bench_upgrade 1000)
 set_tests_properties(bench_simple_kv bench_placement bench_ring_cost bench_two_threads bench_growth bench_erase_range
-    bench_backups bench_moves bench_gossip bench_scale bench_slow_disk bench_upgrade PROPERTIES LABELS bench TIMEOUT 120)
+    bench_backups bench_moves bench_gossip bench_scale bench_slow_disk bench_upgrade
+    PROPERTIES LABELS bench TIMEOUT 120)

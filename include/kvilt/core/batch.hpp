@@ -6,8 +6,8 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/record.hpp>
-#include <kvilt/detail/core/batch_completion.hpp>
 #include <kvilt/detail/core/fence.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 
@@ -17,6 +17,28 @@
 #include <vector>
 
 namespace kvilt {
+
+/// @cond
+struct AllEqual;
+class Batch;
+
+namespace detail {
+
+struct StoredValue;
+
+// The store, transaction or bulk load that receives a batch.
+struct BatchTarget {
+    FunctionRef<Result<bool>(Bytes key, StoredValue& value)> read;
+    // Returns false if the condition does not hold. `indexed` is the row prefix of a table whose index entries were
+    // added, or empty.
+    FunctionRef<Result<bool>(const Batch&, const AllEqual&, Bytes indexed)> commit;
+};
+
+// Reads the rows that a batch replaces, and commits a batch that has their unknown fields and index entries too.
+using BatchCompletion = Result<void> (*)(const Batch&, const BatchTarget&);
+
+} // namespace detail
+/// @endcond
 
 /// @cond
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes);

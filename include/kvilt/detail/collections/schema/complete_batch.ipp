@@ -20,22 +20,26 @@ public:
     static constexpr Capabilities provides{Capability::deadlines};
     using ReadPoint = NoReadPoint;
 
-    static Result<void> apply(const Batch& batch, const detail::BatchTarget& target) {
-        for (;;) {
-            KVILT_TRY(batch.check_fences());
-            BatchCompleter attempt(target);
-            KVILT_TRY_ASSIGN(committed, attempt.run(batch));
-            if (committed) return {};
-        }
+    explicit BatchCompleter(const detail::BatchTarget& target) : target_(target) {}
+
+    Result<bool> run(const Batch& batch) {
+        for (const auto& fence : batch.fences()) completed_.require(*fence);
+        Result<void> added;
+        batch.for_each([&](const LogRecord& record) {
+            if (added) added = add(record);
+        });
+        KVILT_TRY(added);
+        if (expected_.empty()) KVILT_TRY(read(map_catalogue_key, {}, [](const Record&) {})); // AllEqual needs a key
+        return target_.commit(completed_, AllEqual{expected_, first_deadline_}, indexed_);
     }
 
     // ---- the backend of a RowCommit
 
     struct FixedDeadline {
         Deadline deadline;
-        static bool has_deadline() noexcept { return true; }
+        static constexpr bool has_deadline() noexcept { return true; }
     };
-    static Result<Deadline> deadline_of(const FixedDeadline& options) { return options.deadline; }
+    Result<Deadline> deadline_of(const FixedDeadline& options) const { return options.deadline; }
 
     // Reports a deadline that no live row has, so that all index entries are rewritten. The commit could not detect
     // that a concurrent write has changed only their deadline.
@@ -68,19 +72,6 @@ private:
         detail::StoredValue stored{};
         std::optional<std::string> newest{};
     };
-
-    explicit BatchCompleter(const detail::BatchTarget& target) : target_(target) {}
-
-    Result<bool> run(const Batch& batch) {
-        for (const auto& fence : batch.fences()) completed_.require(*fence);
-        Result<void> added;
-        batch.for_each([&](const LogRecord& record) {
-            if (added) added = add(record);
-        });
-        KVILT_TRY(added);
-        if (expected_.empty()) KVILT_TRY(read(map_catalogue_key, {}, [](const Record&) {})); // AllEqual needs a key
-        return target_.commit(completed_, AllEqual{expected_, first_deadline_}, indexed_);
-    }
 
     // Returns the definition that `record` was written for, or null if it is complete. Several versions of one
     // collection may share a batch, so a put is matched by its tag too.
@@ -136,7 +127,11 @@ private:
 
 template <class Unused>
 Result<void> complete_batch(const Batch& batch, const detail::BatchTarget& target) {
-    return BatchCompleter<Unused>::apply(batch, target);
+    for (;;) {
+        KVILT_TRY(batch.check_fences());
+        KVILT_TRY_ASSIGN(committed, BatchCompleter<Unused>(target).run(batch));
+        if (committed) return {};
+    }
 }
 
 } // namespace kvilt::collections

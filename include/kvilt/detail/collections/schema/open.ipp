@@ -135,15 +135,15 @@ public:
           signature_(program_->signature()), work_(opening.work), creates_(opening.creates) {}
 
     // Each round validates all collections, and then makes one change.
-    [[gnu::cold]] static Result<void> open_all(std::span<Opener> all) {
+    [[gnu::cold]] friend Result<void> open_all(std::span<Opener> all) {
         for (const Opener& one : all) KVILT_TRY(one.check_declaration(all));
         // Each round makes progress, unless programs keep cancelling each other.
         for (std::size_t rounds = 0; rounds < 10'000 * all.size(); ++rounds) {
             for (Opener& one : all) KVILT_TRY(one.load());
             for (const Opener& one : all)
                 if (rounds == 0) KVILT_TRY(one.check_computed_entries());
-            if (lock(all)) continue;
-            const Result<bool> done = advance(all);
+            if (lock_all(all)) continue;
+            const Result<bool> done = advance_all(all);
             if (done == false) continue;
             if (done) return {};
             for (Opener& one : all)
@@ -284,7 +284,7 @@ private:
 
     // Waits until no other thread is upgrading these collections, if one of them needs work. Locks are taken in the
     // order of the collections' numbers. Returns true if the entries must be reread.
-    static bool lock(std::span<Opener> all) {
+    friend bool lock_all(std::span<Opener> all) {
         bool is_needed = false;
         for (const Opener& one : all) {
             const CatalogueEntry& entry = one.stored_.entry;
@@ -337,7 +337,7 @@ private:
     }
 
     // Returns true if nothing is left to do.
-    static Result<bool> advance(std::span<Opener> all) {
+    friend Result<bool> advance_all(std::span<Opener> all) {
         bool changes = false;
         for (const Opener& one : all) changes |= one.must_build() || one.target_ != one.stored_.entry;
         for (Opener& one : all) {
@@ -478,7 +478,7 @@ KVILT_DECL Result<void> open_declared(const Catalogue& catalogue, std::span<Open
     if (openings.empty()) return {};
     std::vector<Opener> openers;
     for (Opening& one : openings) openers.emplace_back(catalogue, one);
-    KVILT_TRY(Opener::open_all(openers));
+    KVILT_TRY(open_all(std::span(openers)));
     for (std::size_t n = 0; n < openers.size(); ++n) openings[n].opened = openers[n].collection();
     return {};
 }

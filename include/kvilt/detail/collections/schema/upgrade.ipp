@@ -8,6 +8,10 @@
 
 namespace kvilt::collections {
 
+inline std::unexpected<Error> unusable_draft(std::string_view name, const char* why) {
+    return failure(Errc::invalid_argument, "use collection", std::string(name) + why);
+}
+
 // Migrations and index builds
 //
 // An upgrade creates collections, records new types, adds indexes and applies migrations. It has four steps.
@@ -164,17 +168,13 @@ private:
         return is_current;
     }
 
-    static std::unexpected<Error> unusable(std::string_view name, const char* why) {
-        return failure(Errc::invalid_argument, "use collection", std::string(name) + why);
-    }
-
     Result<std::shared_ptr<const Collection>> find(std::string_view name, Describe describe) override {
         for (Member& member : members_) {
             if (member.opener.program_->name != name) continue;
             if (member.described_by != describe) KVILT_TRY(make_draft(member, describe));
             return member.draft;
         }
-        return unusable(name, " is not part of this upgrade: pass its declaration to kvilt::upgrade() too");
+        return unusable_draft(name, " is not part of this upgrade: pass its declaration to kvilt::upgrade() too");
     }
 
     Result<void> make_draft(Member& member, Describe describe) {
@@ -183,16 +183,19 @@ private:
         KVILT_TRY_ASSIGN(wanted, describe(program.name));
         if (wanted.kind != program.kind || wanted.key != program.key || wanted.type.text != program.type.text ||
             wanted.indexes != program.indexes)
-            return unusable(program.name, " was passed to kvilt::upgrade() with another type: use that declaration");
+            return unusable_draft(program.name,
+                                  " was passed to kvilt::upgrade() with another type: use that declaration");
         if (!member.is_built)
-            return unusable(program.name, " has not been migrated yet: a migration cannot use its own collection, and "
-                                          "must come after the collections that it uses in kvilt::upgrade()");
+            return unusable_draft(program.name,
+                                  " has not been migrated yet: a migration cannot use its own collection, and "
+                                  "must come after the collections that it uses in kvilt::upgrade()");
         std::optional<Error> restriction;
         if (member.has_late_indexes)
-            restriction = unusable(program.name, " gets new indexes and has a migration that takes a transaction, so "
-                                                 "other migrations can only read it by primary key: open it without "
-                                                 "those indexes in kvilt::upgrade(), and add them afterwards")
-                              .error();
+            restriction =
+                unusable_draft(program.name, " gets new indexes and has a migration that takes a transaction, so "
+                                             "other migrations can only read it by primary key: open it without "
+                                             "those indexes in kvilt::upgrade(), and add them afterwards")
+                    .error();
         StoredEntry future = one.stored_;
         future.entry = one.target_;
         auto draft = std::make_shared<Collection>(catalogue_, one.program_, future, one.history_, nullptr);
