@@ -145,6 +145,59 @@ TEST_CASE("a closed store opens, erases, drops a map and writes again after anot
         }
 }
 
+TEST_CASE("erases of single keys leave enough of the reserve to drop a map") {
+    for (const bool reopens : {false, true}) {
+        const SmallDisk disk(64);
+        if (!disk) return;
+        auto db = Database::open(disk.store()).value();
+        {
+            auto cache = Map<std::string, std::string>::open(db, "cache").value();
+            const auto long_key = [](std::uint64_t n) { return key_of(n * 7 % 600) + std::string(1000, 'k'); };
+            for (std::uint64_t n = 0; n < 600; ++n) cache.put(long_key(n), std::string(500, 'v')).value();
+            db.flush().value();
+            db.close().value();
+            disk.fill();
+            db = Database::open(disk.store()).value();
+            cache = Map<std::string, std::string>::open(db, "cache").value();
+            std::uint64_t erased = 0;
+            while (erased < 600 && cache.erase(long_key(erased))) ++erased;
+            REQUIRE(erased < 600);
+        }
+        if (reopens) {
+            REQUIRE(error_of(db.close()) == "");
+            db = Database::open(disk.store()).value();
+        }
+        REQUIRE(error_of(drop_map(db, "cache")) == "");
+        CHECK(put_until_full(db) > 50);
+    }
+}
+
+TEST_CASE("a short run restores a reserve that is missing, is sparse or has lost its name to the user") {
+    for (const char* replace : {"true", "truncate -s 128K ballast", "echo mine >ballast"}) {
+        INFO(std::string(replace));
+        const SmallDisk disk(4);
+        if (!disk) return;
+        Database::open(disk.store()).value().put("old", "value").value();
+        REQUIRE(std::system(("cd " + disk.store() + " && rm ballast && " + replace).c_str()) == 0);
+        Database::open(disk.store()).value().put("new", "value").value();
+        disk.fill();
+        CHECK(error_of(Database::open(disk.store()).value().erase("old")) == "");
+    }
+}
+
+TEST_CASE("a store that had no room to write anything closes without an error") {
+    const SmallDisk disk(4);
+    if (!disk) return;
+    Database::open(disk.store()).value().put("old", "value", {.sync = true}).value();
+    REQUIRE(std::remove((disk.store() + "/ballast").c_str()) == 0);
+    disk.fill();
+    for (int run = 0; run < 2; ++run) {
+        auto db = Database::open(disk.store()).value();
+        CHECK(db.get("old").value() == "value");
+        CHECK(error_of(db.close()) == "");
+    }
+}
+
 TEST_CASE_TEMPLATE("a store without a reserve opens on a full disk and resumes later", S, Database, TreeShards,
                    ArtLog) {
     const SmallDisk disk(8);

@@ -146,6 +146,8 @@ public:
         const std::size_t bytes =
             LogRecord::bytes_for(expires ? DeadlineStamp::bytes_max : 0, key.size(), value.size());
         const bool grows = desired.has_value() && !is_catalogue_update(key, value);
+        if constexpr (P::tables && P::durable)
+            if (desired.has_value() && !grows) state_->space.announce_drop();
         KVILT_TRY(commit_frame(bytes, grows, compare, append_desired, {.sync = options.sync}));
         if (!equal && options.sync) KVILT_TRY(sync_unwritten());
         return equal;
@@ -819,10 +821,18 @@ private:
             return checkpoint_log(*state_, state_->disk.resolve_user_path(directory));
     }
 
+    // Whether a full disk has kept the store from writing since it was opened. The worker must have stopped.
+    bool has_nothing_to_save() KVILT_UNCHECKED {
+        if constexpr (P::durable) return state_->manifest().deferred() && state_->log->synced() >= state_->log->end();
+        return false;
+    }
+
     Result<void> close_files() {
         maintenance_.stop();
         if (state_->options.read_only) return {};
-        if (!is_shard()) KVILT_TRY(resume_if_disk_was_full());
+        if (!is_shard())
+            if (auto resumed = resume_if_disk_was_full(); !resumed)
+                return resumed.error() == Errc::full && has_nothing_to_save() ? Result<void>() : resumed;
         KVILT_TRY(state_->health.check_no_failure());
         KVILT_TRY(seal_on_close());
         KVILT_TRY(state_->health.check_no_damage());
@@ -883,6 +893,10 @@ private:
                 known.describes(edit.sealed))
                 return {};
             auto appended = manifest.append(edit);
+            // Starting a segment allocates the reserve, but a short run may only have continued the last segment.
+            if constexpr (P::tables)
+                if (appended && last_sequence() != 0 && closed_reserve_bytes() != 0)
+                    state_->space.refill_reserve(writer_.usage());
             if (appended || appended.error() != Errc::full || manifest.broken()) return appended;
             state_->reserved_space.shrink(state_->reserved_space.bytes() / 2, state_->disk);
             return manifest.append(edit);

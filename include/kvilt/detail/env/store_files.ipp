@@ -128,7 +128,7 @@ KVILT_DECL bool is_numbered(Bytes name, Bytes prefix, std::size_t digits) noexce
 KVILT_DECL std::optional<FileKind> kind_of_file(Bytes name) noexcept {
     if (name == "LOCK") return FileKind::lock;
     if (name == "LINEAGE") return FileKind::lineage;
-    if (name == "ballast") return FileKind::ballast;
+    if (name == "ballast" || name == "KVILT-BALLAST") return FileKind::ballast;
     if (is_numbered(name, "manifest-", 6)) return FileKind::manifest;
     if (is_numbered(name, "MEMBERS-", 1)) return FileKind::members;
     const std::size_t dash = name.rfind('-');

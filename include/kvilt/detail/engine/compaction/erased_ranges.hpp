@@ -12,11 +12,12 @@
 
 namespace kvilt::engine {
 
-// Marks the manifest so that builds without range tombstone support refuse to open the store. Must be called before the
-// first range tombstone is written. The mark is durable on return.
+// Marks the manifest so that builds without range tombstone support refuse to open the store. Must be called before
+// each commit of range tombstones. The mark is durable on return.
 template <class P>
     requires P::on_disk
 Result<void> begin_range_tombstones(State<P>& state) {
+    if constexpr (P::tables && P::durable) state.space.announce_drop();
     if (state.may_erase_ranges.load()) return {};
     KVILT_TRY(state.health.check_writable());
     const detail::MutexLock lock(state.maintainer);

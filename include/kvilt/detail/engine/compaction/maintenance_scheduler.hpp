@@ -360,6 +360,9 @@ private:
         if (writer_.device_full()) return {}; // a flush would fail, and waste the rest of the active segment
         if constexpr (P::durable) {
             if (maintainer_.measure_space() < writer_.usage().unflushed_bytes) return {}; // likewise
+            // Writes that continue the last segment do not allocate the reserve, which a copied store may lack.
+            if (state_.space.keeps_headroom() && state_.log->room() != 0 && !state_.manifest().kept())
+                state_.space.refill_reserve(writer_.usage());
             if (writer_.memtable_full() || state_.log->fragmented() || maintainer_.flush_frees_space()) {
                 KVILT_TRY(writer_.freeze());
                 KVILT_TRY(maintainer_.flush_all());

@@ -81,11 +81,15 @@ public:
     }
 
 private:
-    static std::string path(const StoreDirectory& disk) { return disk.directory + "/ballast"; }
+    std::string path(const StoreDirectory& disk) const { return disk.directory + name_; }
+
+    // Switches to the file's second name if `error` says that the user has a file with the first.
+    KVILT_DECL bool change_name(const Error& error) noexcept;
 
     KVILT_DECL Result<void> resize(std::size_t bytes, const StoreDirectory& disk);
 
     std::atomic<std::size_t> bytes_{0};
+    const char* name_ = "/ballast";
 };
 
 } // namespace kvilt::engine

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <utility>
 
 namespace kvilt::engine {
 
@@ -18,7 +19,8 @@ KVILT_DECL void ReservedSpace::refill(std::size_t bytes, const StoreDirectory& d
 }
 
 KVILT_DECL void ReservedSpace::adopt(const StoreDirectory& disk) {
-    if (!detail::check_replaceable(*disk.environment.files, path(disk))) return;
+    const auto own = detail::check_replaceable(*disk.environment.files, path(disk));
+    if (!own && !change_name(own.error())) return;
     if (const auto file = disk.environment.files->open(path(disk), OpenMode::read))
         bytes_.store(static_cast<std::size_t>((*file)->size().value_or(0)), std::memory_order_relaxed);
 }
@@ -41,10 +43,17 @@ KVILT_DECL Result<void> ReservedSpace::rewrite_manifest(const ManifestState& nex
     return written;
 }
 
+KVILT_DECL bool ReservedSpace::change_name(const Error& error) noexcept {
+    constexpr const char* second = "/KVILT-BALLAST";
+    return error == Errc::exists && Bytes(std::exchange(name_, second)) != second;
+}
+
 KVILT_DECL Result<void> ReservedSpace::resize(std::size_t bytes, const StoreDirectory& disk) {
     FileSystem& files = *disk.environment.files;
     KVILT_TRY_ASSIGN(exists, files.exists(path(disk)));
-    if (exists) KVILT_TRY(detail::check_replaceable(files, path(disk)));
+    if (exists)
+        if (auto own = detail::check_replaceable(files, path(disk)); !own)
+            return change_name(own.error()) ? resize(bytes, disk) : own;
     KVILT_TRY_ASSIGN(file, files.open(path(disk), exists ? OpenMode::write : OpenMode::create));
     if (bytes > this->bytes())
         if (auto allocated = file->reserve(bytes); !allocated) {

@@ -27,6 +27,8 @@ enum class SpaceState : std::uint8_t {
 // 4. The file system's estimate of the free space can be too low, for example for root, so it never fails a write by
 //    itself. Before the write fails, the headroom is allocated for a moment.
 // 5. Erases may also use a small reserve, which is allocated and so is safe from other programs.
+// 6. Erases of single keys leave the last part of the reserve alone, because they may never free a whole file. The
+//    store can therefore still open, erase a range and drop a collection.
 //
 // A ring node has no headroom, and keeps its reserve for metadata instead (see start_segment_for_metadata()).
 //
@@ -82,6 +84,9 @@ public:
     // Whether invariants 2 to 5 apply. On a disk of unknown size, a small store is exempt.
     bool keeps_headroom() const noexcept { return keeps_headroom_.load(std::memory_order_relaxed); }
 
+    // Lets the next segment use the last part of the reserve. Call it before a range erase or a catalogue update.
+    void announce_drop() noexcept { drops_.store(true, std::memory_order_relaxed); }
+
     // These are as of the last measure().
     std::size_t free_share_bytes() const noexcept { return free_share_bytes_.load(std::memory_order_relaxed); }
     KVILT_DECL std::size_t memtable_bytes_max() const noexcept;
@@ -99,6 +104,9 @@ public:
 
     // Starts the first segment after resume(), which must work without the headroom.
     KVILT_DECL Result<void> start_segment_to_resume(Wal& wal, const Usage& usage);
+
+    // Allocates as much of the reserve for erases as fits.
+    void refill_reserve(const Usage& usage) { reserve_.refill(erase_reserve_bytes(usage), disk_); }
 
     // ---- reclamation; the caller also holds the maintainer lock
 
@@ -165,6 +173,7 @@ private:
     std::atomic<SpaceState> state_{SpaceState::available};
     SpaceState before_reclaiming_ = SpaceState::available;
     std::atomic<bool> keeps_headroom_{false};
+    std::atomic<bool> drops_{false};      // see announce_drop()
     Estimate estimate_ = Estimate::right; // as of the last attempt to start a segment
     std::atomic<std::size_t> free_share_bytes_{unlimited};
     std::atomic<std::size_t> budget_bytes_{unlimited};

@@ -89,7 +89,7 @@ KVILT_DECL void SpaceManager::begin_reclaiming() noexcept {
 KVILT_DECL void SpaceManager::end_reclaiming(const Usage& usage) {
     KVILT_ASSERT(state() == SpaceState::reclaiming);
     enter(before_reclaiming_);
-    reserve_.refill(erase_reserve_bytes(usage), disk_);
+    refill_reserve(usage);
 }
 
 KVILT_DECL bool SpaceManager::has_enough(const Usage& usage) const {
@@ -147,8 +147,8 @@ KVILT_DECL Result<void> SpaceManager::start_without_headroom(Wal& wal, const Usa
 }
 
 // Starts a small segment, preferably in the free space that no flush or purge needs, and otherwise in the reserve. Half
-// of the reserve is left for reclaiming space. Once that has been tried, only erases can free more, so they may use it
-// all.
+// of the reserve is left for reclaiming space. Once that has been tried, only erases can free more, so they may use all
+// but its last part (invariant 6).
 KVILT_DECL bool SpaceManager::start_segment_for_erase(Wal& wal, const Usage& usage, std::size_t body_bytes) {
     const bool is_last_try = state() == SpaceState::exhausted;
     const std::size_t reserve = erase_reserve_bytes(usage);
@@ -156,8 +156,11 @@ KVILT_DECL bool SpaceManager::start_segment_for_erase(Wal& wal, const Usage& usa
     const std::size_t needed = std::max(usage.largest_table_bytes, usage.unflushed_bytes + step);
     const bool has_surplus = disk_.free_bytes().value_or(0) >= needed + needed / 16 + 2 * step;
     reserve_.adopt(disk_);
-    const bool begun = ((has_surplus || is_last_try) && wal.start_segment(body_bytes, step)) ||
-                       start_in_reserve(wal, body_bytes, step, is_last_try ? 0 : reserve / 2);
+    const std::size_t kept = is_last_try ? std::max<std::size_t>(reserve / 8, 48_KiB) : reserve / 2;
+    bool begun = ((has_surplus || is_last_try) && wal.start_segment(body_bytes, step)) ||
+                 start_in_reserve(wal, body_bytes, step, kept);
+    if ((begun || is_last_try) && drops_.exchange(false, std::memory_order_relaxed) && !begun)
+        begun = start_in_reserve(wal, body_bytes, round_up(body_bytes + 4_KiB, 4_KiB), 0);
     if (begun && state() != SpaceState::wanted) enter(SpaceState::full);
     return begun;
 }
