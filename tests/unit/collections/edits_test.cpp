@@ -79,6 +79,45 @@ TEST_CASE("a renamed field is refused until a migration keeps or erases its valu
     }
 }
 
+TEST_CASE("edits follow a field whose name changes or is reused") {
+    InMemory store;
+    save(store, Cents{1, "ann", 120});
+    SUBCASE("a rename takes the name of a dropped field") {
+        CHECK(load<Named>(store, migration<1>(dropped("id"), renamed("cents", "id"))).value().id == 120);
+    }
+    SUBCASE("a renamed field is dropped") {
+        CHECK(load<Balance>(store, migration<1>(renamed("cents", "sum")), migration<2>(dropped("sum"))));
+    }
+    SUBCASE("an earlier function means the first bearer of a name") {
+        const auto set_id = migration<1>([](const Cents&) { return Named{7}; });
+        const auto shift = migration<2>(renamed("id", "balance"), renamed("serial", "id"));
+        CHECK(load<Balance>(store, set_id, shift).value().balance == 7);
+    }
+    SUBCASE("two names are swapped") {
+        CHECK(advises(load<Cents>(store, migration<1>(renamed("id", "cents"), renamed("cents", "id"))), "a third"));
+        const auto swap = migration<1>(renamed("id", "x"), renamed("cents", "id"), renamed("x", "cents"));
+        CHECK(load<Cents>(store, swap).value().id == 120);
+    }
+    SUBCASE("a misspelled rename follows a program with fewer fields") {
+        CHECK(load<Named>(store));
+        CHECK(advises(load<Balance>(store, migration<1>(renamed("cents", "balanse"))), "`cents` is gone"));
+    }
+    SUBCASE("a number becomes narrower and optional") {
+        CHECK(advises(load<Holder<std::optional<std::int16_t>>>(store), "`cents` is gone"));
+    }
+}
+
+TEST_CASE("a migration that ignores a refused write erases nothing") {
+    InMemory store;
+    save(store, Cents{1, "ann", 120});
+    const auto move_out = migration<1>([&](const Cents& old) {
+        static_cast<void>(store.put(old.name, old.cents));
+        return Named{old.id, old.name};
+    });
+    CHECK(load<Named>(store, move_out).error() == Errc::invalid_argument);
+    CHECK(load<Cents>(store).value().cents == 120);
+}
+
 TEST_CASE("a rename is noticed inside containers and optionals and variants") {
     InMemory store;
     save(store, nest(Cents{1, "ann", 120}));

@@ -36,8 +36,12 @@ public:
                           "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter");
     }
 
+    // Counts the checks that have failed on this thread.
+    static unsigned refusals() noexcept { return ThreadState::current().refused_bypasses; }
+
 private:
     [[gnu::cold, gnu::noinline]] static Result<void> bypasses(const char* operation, const char* advice) {
+        ++ThreadState::current().refused_bypasses;
         return failure(Errc::invalid_argument, operation,
                        std::string("this call was made inside transact(), but would not be part of the transaction: ") +
                            advice +

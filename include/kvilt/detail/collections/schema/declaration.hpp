@@ -63,6 +63,9 @@ struct Declaration {
 
     // Returns a string that is identical for programs that write the same rows and index entries.
     KVILT_DECL std::string signature() const;
+
+    // Whether the edits after migration `applied` erase the field at `path`, whatever it has been renamed to by then.
+    KVILT_DECL bool drops(std::string path, std::uint32_t applied) const;
 };
 
 // Strings and values with a user-defined codec are stored without a tag.

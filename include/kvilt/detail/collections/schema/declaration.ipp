@@ -27,6 +27,17 @@ KVILT_DECL std::string Declaration::signature() const {
     return text;
 }
 
+KVILT_DECL bool Declaration::drops(std::string path, std::uint32_t applied) const {
+    for (const Conversion& conversion : conversions) {
+        for (const SchemaEdit& edit : conversion.edits) {
+            if (conversion.number <= applied || !(path + '.').starts_with(edit.from + '.')) continue;
+            if (edit.to.empty()) return true;
+            path = edit.to + path.substr(edit.from.size());
+        }
+    }
+    return false;
+}
+
 KVILT_DECL bool is_tagged(std::string_view shape) noexcept { return shape != "string" && !shape.starts_with("user("); }
 
 KVILT_DECL std::uint32_t tag_of(std::string_view shape, std::uint32_t migration) {

@@ -26,7 +26,7 @@ KVILT_DECL void complete_migrations(Declaration& program);
 // entry has changed since it was read.
 [[gnu::cold]] KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored, const Declaration& program);
 
-// Returns the end of the message for a changed key type. It is empty unless a time in the key has changed.
+// Returns the end of the message for a changed key type. It is empty unless a name or a time in it has changed.
 [[gnu::cold]] KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared);
 
 } // namespace kvilt::collections

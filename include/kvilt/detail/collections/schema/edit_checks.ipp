@@ -28,6 +28,22 @@ inline bool rename_in(std::string& shape, const std::string& path, const std::st
     return false;
 }
 
+inline bool has_field(std::string shape, const std::string& path) { return rename_in(shape, path, "?"); }
+
+// Whether a rename keeps no field, because its new name is misspelled or has been removed since.
+inline bool has_idle_rename(const Conversion& migration) {
+    for (const SchemaEdit& edit : migration.edits)
+        if (!edit.to.empty() && !has_field(migration.from.text, edit.from)) return true;
+    return false;
+}
+
+// Whether `shape` has the field that gave up the name `path` in one of the `earlier` renames, not its next bearer.
+inline bool has_first_bearer(const std::string& shape, const std::string& path, std::span<const SchemaEdit> earlier) {
+    for (const SchemaEdit& edit : earlier)
+        if (edit.from == path && !has_field(shape, edit.to)) return true;
+    return false;
+}
+
 // Such a migration returns whatever the next one takes, and takes that type with the edits undone. The two have the
 // same encoding, so translating a row to the parameter type does all the work.
 inline void derive_edited_types(Declaration& program) {
@@ -37,10 +53,12 @@ inline void derive_edited_types(Declaration& program) {
         Conversion& migration = program.conversions[n];
         if (migration.edits.empty()) {
             // A function that uses the program's current struct sees the new names before they are due.
-            for (SchemaEdit& edit : renames)
-                if (!rename_in(migration.to.text, edit.to, last_component(edit.from)) ||
-                    !rename_in(migration.from.text, edit.to, last_component(edit.from)))
-                    edit = {};
+            const bool is_current = migration.to.text == program.type.text;
+            for (auto edit = renames.begin(); edit != renames.end(); ++edit)
+                if ((!is_current && has_first_bearer(migration.to.text, edit->to, {edit + 1, renames.end()})) ||
+                    !rename_in(migration.to.text, edit->to, last_component(edit->from)) ||
+                    !rename_in(migration.from.text, edit->to, last_component(edit->from)))
+                    *edit = {};
             continue;
         }
         migration.from = migration.to = *next;
@@ -93,7 +111,8 @@ inline int likeness(const typed::SchemaPart& gone, const typed::SchemaNode* owne
     if (fit_of(old, now) != Fit::unreadable) return 2;
     const auto is_quantity = [](const typed::SchemaPart& part) {
         using Kind = typed::SchemaNode::Kind;
-        return part.type->kind >= Kind::integer && part.type->kind <= Kind::time;
+        const Kind kind = (part.type->kind == Kind::optional ? part.type->parts[0] : part).type->kind;
+        return kind >= Kind::integer && kind <= Kind::time;
     };
     return has_moved || fit_of(now, old) != Fit::unreadable || (is_quantity(gone) && is_quantity(added.part));
 }
@@ -106,8 +125,9 @@ public:
         : entry_(entry), program_(program), stage_(stage), type_(std::move(type)) {}
 
     // Looks at the recorded schemas from the newest back to one that the type merely extends. A field that is missing
-    // from that schema was removed on its own, so a field that is added now is not its new name.
-    Result<void> check_fields(const CatalogueEntry& stored) {
+    // from that schema was removed on its own, so a field that is added now is not its new name. With `doubts`, it
+    // looks further, because that schema may belong to a tool that reads only some of the fields.
+    Result<void> check_fields(const CatalogueEntry& stored, bool doubts) {
         const std::string_view text = type_.tree.root().text;
         if (stored.find_schema(text, stage_.first) != stored.schemas.size()) return {};
         for (std::size_t n = 0; n < stored.schemas.size(); ++n)
@@ -115,7 +135,7 @@ public:
         for (std::size_t n = stored.schemas.size(); n-- > 0;) {
             const CatalogueSchema& schema = entry_.schemas[n];
             if (schema.stage() != stage_ || schema.state == SchemaState::retired) continue;
-            if (fit_of(schema.shape, text) == Fit::lossless) break;
+            if (!doubts && fit_of(schema.shape, text) == Fit::lossless) break;
             KVILT_TRY(check_fields(schema.shape));
         }
         return {};
@@ -132,14 +152,19 @@ public:
             const std::string& outer = type_.find(to)->path;
             for (const typed::SchemaPart& gone : from->parts) {
                 const std::string path = (outer.empty() ? outer : outer + '.') + std::string(gone.name);
-                if (type_.field(to, gone.name) != nullptr || has_later_edit(path)) continue;
+                if (type_.field(to, gone.name) != nullptr || program_.drops(path, stage_.first)) continue;
                 const Place* const successor = successor_of(gone, to);
                 if (successor == nullptr) continue;
                 known_.insert(successor->path);
+                std::string added = successor->path;
+                std::erase(added, Conversion::reused_name_mark);
+                if (added == path)
+                    return refuse_edit("the renames would erase the field `" + path +
+                                       "`: check their spelling and order, and swap two names by way of a third");
                 needs_function |= successor->owner != to || fit_of(gone.text, successor->part.text) == Fit::unreadable;
                 const std::string comma = drops.empty() ? "" : ", ";
-                changes += comma + "field `" + path + "` is gone and `" + successor->path + "` is new";
-                renames += comma + "kvilt::renamed(\"" + path + "\", \"" + successor->path + "\")";
+                changes += comma + "field `" + path + "` is gone and `" + added + "` is new";
+                renames += comma + "kvilt::renamed(\"" + path + "\", \"" + added + "\")";
                 drops += comma + "kvilt::dropped(\"" + path + "\")";
             }
         }
@@ -156,7 +181,7 @@ public:
             if (place.declared == nullptr) continue;
             const std::string top = place.path.substr(0, place.path.find('.'));
             const bool is_key = program_.kind == "table" && field_paths(program_.key).contains('.' + top);
-            if (!is_key && has_later_edit("")) continue;
+            if (!is_key && is_renumbered_later()) continue;
             KVILT_TRY(check_enum(place.path.empty() ? "the value" : "field `" + place.path + "`", place.recorded,
                                  *place.declared, is_key ? "" : next_migration(program_, "kvilt::renumbered()")));
         }
@@ -164,11 +189,11 @@ public:
     }
 
 private:
-    // Whether a migration that these values have yet to pass drops `path`, or renumbers them if `path` is empty.
-    bool has_later_edit(const std::string& path) const {
+    // Whether a migration that these values have yet to pass renumbers them.
+    bool is_renumbered_later() const {
         for (const Conversion& migration : program_.conversions)
             for (const SchemaEdit& edit : migration.edits)
-                if (migration.number > stage_.first && edit.from == path && edit.to.empty()) return true;
+                if (migration.number > stage_.first && edit.from.empty() && edit.to.empty()) return true;
         return false;
     }
 
@@ -224,7 +249,8 @@ inline Result<void> check_type(const CatalogueEntry& stored, const CatalogueEntr
     KVILT_TRY_ASSIGN(outline, Outline::of(type.text, &type.enums));
     EditChecker checker(declared, program, stage, std::move(outline));
     const std::uint32_t applied = stored.stage().first;
-    if (is_row_type || program.conversions[position].number > applied) KVILT_TRY(checker.check_fields(stored));
+    if (is_row_type || program.conversions[position].number > applied)
+        KVILT_TRY(checker.check_fields(stored, !is_row_type && has_idle_rename(program.conversions[position])));
     if (has_rows) KVILT_TRY(checker.check_enumerators(nullptr));
     if (!has_earlier_rows || position == 0) return {};
     const Conversion& producer = program.conversions[position - 1];
@@ -394,10 +420,13 @@ KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored, co
 
 KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared) {
     const auto then = Outline::of(stored_shape_of(stored));
-    const auto now = Outline::of(stored_shape_of(declared));
+    auto now = Outline::of(stored_shape_of(declared));
     if (!then || !now || then->places.size() != now->places.size()) return {};
     for (std::size_t n = 0; n < then->places.size(); ++n) {
         const typed::SchemaPart& part = then->places[n].part;
+        if (then->places[n].owner != nullptr && now->field(now->places[n].owner, part.name) == nullptr)
+            return "; keep the name of the key field `" + then->places[n].path +
+                   "`, or copy the rows to a new collection";
         const bool is_point = part.type->kind == typed::SchemaNode::Kind::time;
         if ((!is_point && part.type->kind != typed::SchemaNode::Kind::duration) ||
             part.text == now->places[n].part.text)

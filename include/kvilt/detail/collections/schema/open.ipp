@@ -27,7 +27,11 @@ KVILT_DECL Result<std::string> migrate_row(const void* store, const Definition& 
     if (program.migration == 0) return table.history->upgrade(stored);
     const detail::HookDeferral deferral;
     const detail::RunningTransaction running(store);
-    return table.history->upgrade(stored, transaction);
+    const unsigned refusals = running.refusals();
+    Result<std::string> row = table.history->upgrade(stored, transaction);
+    // If the function has ignored a refused write, publishing would erase the only copy of what it meant to move.
+    if (row && running.refusals() != refusals) KVILT_TRY(running.check_no_bypass(store));
+    return row;
 }
 
 // Returns true if rows of the schema at `position` still need one of the unnumbered `functions`, and false if they have

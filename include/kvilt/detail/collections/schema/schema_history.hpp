@@ -100,8 +100,10 @@ public:
             }
             if (route->conversion->takes_transaction && transaction == nullptr)
                 return failure(Errc::gap, "decode row",
-                               entry_.name + ": the row predates a migration that takes a transaction and cannot run "
-                                             "again: take a new snapshot, or copy the collection again");
+                               entry_.name +
+                                   ": the row predates a migration that takes a transaction and cannot run "
+                                   "again: take a new snapshot, or copy the collection again; after a salvage, pass "
+                                   "that migration as a function without the transaction parameter");
             KVILT_TRY_ASSIGN(result, route->conversion->convert(value, transaction));
             converted = std::move(result);
             body = Bytes(converted).substr(tag_bytes);
@@ -281,7 +283,8 @@ private:
         auto wanted = field_paths(conversion.to.text);
         wanted.merge(field_paths(program_->type.text));
         for (const std::string& path : field_paths(shape))
-            if (!passed.contains(path) && wanted.contains(path))
+            if (!passed.contains(path) && wanted.contains(path) &&
+                (conversion.edits.empty() || !program_->drops(path.substr(1), conversion.number - 1)))
                 return refuse("its rows have the field `" + path.substr(1) + "`, which would be lost because the " +
                               "conversion function takes " + conversion.from.text +
                               ": add that field to the argument type, keeping the existing fields");

@@ -77,7 +77,8 @@ struct ThreadState {
     cluster::ClientRequest* client_request = nullptr;
     DeferredHook* deferred_hooks = nullptr; // see HookDeferral
     unsigned hook_deferring_locks = 0;
-    bool turned_away = false; // see WriteGate
+    unsigned refused_bypasses = 0; // see RunningTransaction
+    bool turned_away = false;      // see WriteGate
 
 private:
     [[gnu::cold]] KVILT_DECL static ThreadState& find(ThreadState*& found) noexcept;
