@@ -155,6 +155,7 @@ public:
                 if (type_.field(to, gone.name) != nullptr || program_.drops(path, stage_.first)) continue;
                 const Place* const successor = successor_of(gone, to);
                 if (successor == nullptr) continue;
+                KVILT_TRY(check_later_renames(path, successor->path));
                 known_.insert(successor->path);
                 std::string added = successor->path;
                 std::erase(added, Conversion::reused_name_mark);
@@ -195,6 +196,20 @@ private:
             for (const SchemaEdit& edit : migration.edits)
                 if (migration.number > stage_.first && edit.from.empty() && edit.to.empty()) return true;
         return false;
+    }
+
+    // If a pending migration renames one of the two fields, it has a wrong name, and another migration would not help.
+    Result<void> check_later_renames(const std::string& gone, const std::string& added) const {
+        for (const Conversion& migration : program_.conversions)
+            for (const SchemaEdit& edit : migration.edits)
+                if (migration.number > stage_.first && !edit.to.empty() &&
+                    (edit.from == gone || edit.from == added || edit.to == gone))
+                    return refuse_edit("field `" + gone + "` is gone, but migration " +
+                                       std::to_string(migration.number) + " renames `" + edit.from + "` to `" +
+                                       edit.to +
+                                       "`: check the spelling and order of these names; if the type changes too, write "
+                                       "a migration function");
+        return {};
     }
 
     void mark_known(const std::string& shape) {

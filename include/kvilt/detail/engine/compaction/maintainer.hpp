@@ -170,8 +170,7 @@ public:
     // Errc::full if a memtable or file could not be processed.
     //
     // 1. Without a merge, each step flushes one memtable or purges one SSTable, and frees its input before the next
-    // step starts.
-    //    The headroom that puts leave (see SpaceManager) is therefore enough for all of them.
+    //    step starts. The headroom that puts leave (see SpaceManager) is therefore enough for all of them.
     // 2. A step that does not fit is skipped, and retried if other steps have freed space.
     // 3. The WAL is synced first. Its erases and overwrites are then durable and can free space without a flush, which
     //    matters if another program has taken the headroom.
@@ -574,8 +573,8 @@ private:
         return {};
     }
 
-    // A store that keeps headroom has to accept erases on a full disk. It therefore stays writable
-    // if the manifest merely had no room for the edit, for example because a cursor keeps the replaced files on disk.
+    // A store that keeps headroom has to accept erases on a full disk. It therefore stays writable if the manifest
+    // merely had no room for the edit, for example because a cursor keeps the replaced files on disk.
     [[gnu::cold]] Result<void> edit_failed(Error error, const typename Tables::Prepared& prepared)
         KVILT_REQUIRES(maintainer_lock) {
         bool stays_writable = error == Errc::full && !state_.manifest().broken();
