@@ -19,6 +19,7 @@ const std::string by_0_1_0 = "v1";   // never change these files
 const std::string by_0_6_0 = "v6";   // only the stores whose format has changed since
 const std::string by_0_9_0 = "v9";   // groups of 16 entries
 const std::string by_0_10_0 = "v10"; // groups of varying lengths
+const std::string by_0_14_0 = "v14"; // no notes in the catalogue, and no copy of it
 const std::string by_today = "present";
 
 const std::string on_purpose =
@@ -235,6 +236,7 @@ TEST_CASE("the golden maps are readable with their types") {
     std::string writer = by_today;
     SUBCASE("as written today") {}
     SUBCASE("as written by 0.6.0") { writer = by_0_6_0; }
+    SUBCASE("as written by 0.14.0") { writer = by_0_14_0; }
     const auto world = copy_of(writer, "maps");
     auto store = golden::Tree::open("maps", {}, world->environment()).value();
     const auto accounts = Map<golden::AccountKey, golden::Account>::open(store, "accounts").value();
@@ -252,6 +254,7 @@ TEST_CASE("the golden map with two schema versions is readable with a third") {
     std::string writer = by_today;
     SUBCASE("as written today") {}
     SUBCASE("as written by 0.6.0") { writer = by_0_6_0; }
+    SUBCASE("as written by 0.14.0") { writer = by_0_14_0; }
     const auto world = copy_of(writer, "maps");
     auto store = golden::Tree::open("maps", {}, world->environment()).value();
     const auto people = Map<int, Grandparent>::open(store, "people").value();
