@@ -150,8 +150,8 @@ TEST_CASE_TEMPLATE("a backup is a consistent snapshot despite concurrent writes"
     world.on_call([&](const Call& call) {
         if (!call.done || !call.path.starts_with("backups/000002.incomplete/") || rounds == 5) return;
         if (call.path.ends_with("/CURRENT")) return; // written before the snapshot is taken
-        change(store, content, keys, 2 + rounds++); // with tables, this removes log segments,
-        store.compact().value();                    // and this removes tables; without, it uses segments again
+        change(store, content, keys, 2 + rounds++);  // with tables, this removes log segments,
+        store.compact().value();                     // and this removes tables; without, it uses segments again
     });
     backups.add(store).value();
     world.on_call({});

@@ -110,6 +110,7 @@ TEST_CASE("symbolic links, directories and another store's files are left alone"
         if (entry.path().filename().string().starts_with("table-")) fs::copy(entry, root / "store/table-000090");
     fs::create_symlink("../other/CURRENT", root / "store/CURRENT.new");
     fs::create_symlink("nowhere", root / "store/table-000091");
+    fs::remove(root / "store/ballast");
     for (const char* name : {"store/log-000092", "store/table-000093", "store/ballast"})
         fs::create_directory(root / name);
     std::ofstream(root / "store/LOCK") << "mine";

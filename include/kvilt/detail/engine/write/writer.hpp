@@ -194,8 +194,8 @@ public:
 
     // Makes the frame visible to readers.
     [[gnu::always_inline]] void publish(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
-        KVILT_ASSERT(staged.before == state_.published.load());  // invariant 4
-        KVILT_ASSERT(staged.frame.position < state_.log->end()); // invariant 1
+        KVILT_ASSERT(staged.before == state_.published.load());                 // invariant 4
+        KVILT_ASSERT(!P::durable || staged.frame.position < state_.log->end()); // invariant 1
         state_.active->log_bytes += Frame::header_bytes + staged.frame.records.size();
         state_.active->highest = staged.before + staged.count;
         if constexpr (P::erases_ranges)
