@@ -12,6 +12,7 @@ inline constexpr Text name_characters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLM
 inline constexpr std::pair<Text, Text> duplicable_variables[] = {
     // These find, or point to, the state that the whole process shares.
     {"detail/core/process/process.hpp", "found first state process beacon stays_loaded"},
+    {"detail/core/process/call_scope.hpp", "first_used_"},
     {"detail/env/posix_lock.hpp", "instance"},
     // Fork handlers, of which any number may run.
     {"detail/env/fork_counter.hpp", "process registered"},

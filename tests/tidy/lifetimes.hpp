@@ -30,7 +30,8 @@ inline Violations check_thread_locals(Text path, Text text) {
     const std::vector<Text> lines = lines_of(text);
     for (std::size_t i = 0; i < lines.size(); ++i) {
         const Text code = without_comment(lines[i]);
-        const bool is_scalar = code.contains("= nullptr;") || code.contains("= 0;") || code.contains("= false;");
+        const bool is_scalar =
+            code.contains("= nullptr;") || code.contains("= &") || code.contains("= 0;") || code.contains("= false;");
         const bool is_plain_struct =
             code.contains("thread_local ThreadState ") || code.contains("thread_local Beacon ");
         if (code.contains("thread_local ") && !is_plain_struct && (!is_scalar || code.contains('<')))

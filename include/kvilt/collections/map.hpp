@@ -357,7 +357,8 @@ public:
     ///     Errc::unavailable, Errc::gap.
     template <class K = BracedKey>
     [[nodiscard]] Answer<std::optional<Value>> get(const K& key) const {
-        KVILT_TRY(this->check());
+        if (collection_ == nullptr) [[unlikely]] // otherwise read_value() checks, once the key's codec has run
+            KVILT_TRY(this->check());
         return this->read_value(row_of(key));
     }
 

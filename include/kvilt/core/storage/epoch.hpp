@@ -90,7 +90,7 @@ public:
             return enter_any(epoch);
         const ThreadNumber::Place& place = *known;
         if (Block* const block = blocks_[place.block].load(std::memory_order_acquire)) [[likely]]
-            if (Slot& slot = (*block)[place.in_block * slots_per_thread]; claim(slot, epoch, place)) [[likely]]
+            if (Slot& slot = block->at_offset(place.line_offset); claim(slot, epoch, place)) [[likely]]
                 return slot;
         return enter_any(epoch);
     }
@@ -129,7 +129,12 @@ public:
 private:
     static constexpr std::size_t slots_per_thread = 2;
     static constexpr std::size_t block_slots = slots_per_thread * ThreadNumber::block;
-    struct alignas(64) Block : std::array<Slot, block_slots> {};
+    struct alignas(64) Block : std::array<Slot, block_slots> {
+        static_assert(slots_per_thread * sizeof(Slot) == 64);
+        Slot& at_offset(std::size_t bytes) noexcept {
+            return *reinterpret_cast<Slot*>(reinterpret_cast<char*>(this) + bytes);
+        }
+    };
 
     [[gnu::always_inline]] static bool claim(Slot& slot, const std::atomic<ReclaimEpoch>& epoch,
                                              const ThreadNumber::Place& place) noexcept {

@@ -60,7 +60,7 @@ public:
     // if a transact() callback bypasses its transaction and writes to the store directly.
     Result<void> check(const detail::BackendRef<BackendOf<S>>& backend) const {
         KVILT_TRY(backend.check());
-        return detail::RunningTransaction::check_no_bypass(detail::identity_of(*backend));
+        return detail::RunningTransaction::check_no_bypass(detail::identity_of(backend.unchecked()));
     }
 };
 

@@ -70,8 +70,9 @@ protected:
 
     template <class Key>
     Answer<std::optional<Value>> read_value(const std::optional<Key>& key) const {
+        KVILT_TRY(check());
         if (!key) return std::optional<Value>();
-        return collections::read_row<Value>(*backend_, *key, *collection_, at_.at());
+        return collections::read_row<Value>(backend_.unchecked(), *key, *collection_, at_.at());
     }
 
     template <class Key>

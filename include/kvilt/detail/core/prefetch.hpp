@@ -21,7 +21,9 @@ inline constexpr std::size_t cache_line_bytes = 64;
 
 // Prefetches `lines` consecutive cache lines, starting at `address`.
 [[gnu::always_inline]] inline void prefetch_lines(std::uintptr_t address, std::size_t lines) noexcept {
-    for (std::size_t line = 0; line < lines; ++line) prefetch_line(address + cache_line_bytes * line);
+    asm volatile("" : : "r"(address)); // once, so that the other addresses need no registers
+    for (std::size_t line = 0; line < lines; ++line)
+        __builtin_prefetch(reinterpret_cast<const void*>(address + cache_line_bytes * line));
 }
 [[gnu::always_inline]] inline void prefetch_lines(const void* at, std::size_t lines) noexcept {
     prefetch_lines(reinterpret_cast<std::uintptr_t>(at), lines);

@@ -664,14 +664,23 @@ public:
             {
                 if (!state_->writer.lock_with_backoff()) return detail::would_wait();
                 detail::UniqueLock lock(state_->writer, std::adopt_lock);
-                KVILT_TRY_ASSIGN(ready, prepare());
+                // Each Result ends at once, so that no later call forces the compiler to test it again.
+                bool ready = false;
+                if (auto prepared = prepare(); prepared.has_value()) [[likely]]
+                    ready = *prepared;
+                else
+                    return std::unexpected(std::move(prepared).error());
                 if (ready) {
                     // Omitting the check at compile time keeps a plain put small enough to be inlined.
                     if constexpr (!std::same_as<Check, Always>) {
                         KVILT_TRY_ASSIGN(passed, check());
                         if (!passed) return {};
                     }
-                    KVILT_TRY_ASSIGN(end, append());
+                    LogPosition end;
+                    if (auto appended = append(); appended.has_value()) [[likely]]
+                        end = *appended;
+                    else
+                        return std::unexpected(std::move(appended).error());
                     lock.unlock();
                     if (sync_by == SyncBy::commit) return after_commit(end, body_bytes + Frame::header_bytes, options);
                     maintenance_.after_commit(body_bytes + Frame::header_bytes);

@@ -99,6 +99,8 @@ public:
     }
     Backend& operator*() const { return *get(); }
     Backend* operator->() const { return get(); }
+    // Requires is_open().
+    Backend& unchecked() const noexcept { return *backend_; }
 
     BackendRef ref() const noexcept { return *this; }
     const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }

@@ -108,7 +108,7 @@ public:
         KVILT_ASSERT(!segment.shared); // another store would see the frame
         char* const frame = segment.memory.data() + at;
         seal_frame(frame, context().identity, {segment.number, at}, synced(), kind, body_bytes);
-        if (segment.memory.appends())
+        if (segment.memory.appends()) [[unlikely]] // a system call dwarfs the cost of the jump
             if (auto written = write_out(segment, at, end); !written)
                 return std::unexpected(std::move(written).error());
         segment.end.store(end, std::memory_order_release);

@@ -19,7 +19,7 @@ enum class ScopeKind : std::uint8_t { callback, transaction, transact_function, 
 
 class ScopeEntry {
 public:
-    // Throws std::bad_alloc if more than 32 scopes are active and no further block can be allocated.
+    // Throws std::bad_alloc if more than 31 scopes are active and no further block can be allocated.
     [[gnu::noinline]] ScopeEntry(ScopeKind kind, const void* subject) {
         const ThreadState& thread = ThreadState::current();
         for (block_ = thread.scopes; !claim();) block_ = next_block();
@@ -33,14 +33,15 @@ public:
         block_->used.fetch_sub(1U << index_, std::memory_order_release);
     }
 
-    // A cheap test that rules out exists() most of the time.
-    static bool may_exist() noexcept {
-        const ScopeBlock& first = *ThreadState::current().scopes;
-        return first.used.load(std::memory_order_relaxed) != 0 || first.next.load(std::memory_order_relaxed) != nullptr;
+    // A cheap test that rules out exists() by returning 0. Out of line for the same reason as ThreadState::current().
+    [[gnu::noinline]] static std::uint32_t may_exist() noexcept {
+        asm volatile("");
+        return first_used_->load(std::memory_order_relaxed);
     }
 
     [[gnu::noinline]] static bool exists(ScopeKind kind, const void* subject) noexcept {
         const ThreadState& thread = ThreadState::current();
+        first_used_ = &thread.scopes->used;
         for (const ScopeBlock* block = thread.scopes; block != nullptr; block = block->next.load())
             for (std::uint32_t used = block->used.load(std::memory_order_relaxed); used != 0; used &= used - 1) {
                 const ScopeBlock::Entry& entry = block->entries[std::countr_zero(used)];
@@ -52,12 +53,16 @@ public:
     }
 
 private:
+    static constexpr std::uint32_t has_next = 1U << 31; // stays set in a block that has overflowed; its entry is empty
+    static constexpr std::atomic<std::uint32_t> unknown{1};
+    static inline constinit thread_local auto first_used_ = &unknown; // of the thread's first block; set by exists()
+
     static std::uint64_t owner_of(const ThreadState& thread, ScopeKind kind) noexcept {
         return thread.id << 8 | static_cast<std::uint8_t>(kind);
     }
 
     bool claim() noexcept {
-        for (std::uint32_t used = block_->used.load(std::memory_order_relaxed); ~used != 0;) {
+        for (std::uint32_t used = block_->used.load(std::memory_order_relaxed); ~(used | has_next) != 0;) {
             index_ = std::countr_one(used);
             if (block_->used.compare_exchange_weak(used, used | 1U << index_, std::memory_order_acquire)) return true;
         }
@@ -65,6 +70,7 @@ private:
     }
 
     [[gnu::cold]] ScopeBlock* next_block() const {
+        block_->used.fetch_or(has_next, std::memory_order_relaxed);
         ScopeBlock* next = block_->next.load();
         if (next != nullptr) return next;
         auto* const fresh = new ScopeBlock;
@@ -84,7 +90,7 @@ public:
     explicit CallScope(const void* subject) : ScopeEntry(kind, subject) {}
 
     // Whether the calling thread has such a scope.
-    static bool exists_for(const void* subject) noexcept { return may_exist() && exists(kind, subject); }
+    static bool exists_for(const void* subject) noexcept { return may_exist() != 0 && exists(kind, subject); }
 };
 
 } // namespace kvilt::detail

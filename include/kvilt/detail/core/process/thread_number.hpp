@@ -21,6 +21,7 @@ public:
     struct Place {
         std::size_t block = 0;
         std::size_t in_block = 0;
+        std::size_t line_offset = 0; // 64 * in_block: the byte offset in a block of cache lines
         std::uint64_t thread = 0;
     };
     static const Place& place() { return PerThread<ThreadNumber>::current().place_; }
@@ -36,6 +37,7 @@ public:
                 if (!word.compare_exchange_weak(used, used | (used + 1))) continue;
                 place_.block = n;
                 place_.in_block = static_cast<std::size_t>(std::countr_one(used));
+                place_.line_offset = 64 * place_.in_block;
                 taken_from_ = &word;
                 return;
             }

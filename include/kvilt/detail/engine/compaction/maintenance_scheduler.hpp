@@ -203,10 +203,14 @@ public:
     }
 
     // Must be called after each commit.
-    void after_commit(std::size_t bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+    [[gnu::always_inline]] void after_commit(std::size_t bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+        if constexpr (P::on_disk)
+            if (due(bytes)) [[unlikely]]
+                start_due_work(bytes);
+    }
+    [[gnu::noinline]] void start_due_work([[maybe_unused]] std::size_t bytes)
+        KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if constexpr (P::on_disk) {
-            if (!due(bytes)) [[likely]]
-                return;
             if constexpr (has_worker) {
                 wake();
                 if (worker_deferred_.load()) work_without_worker();

@@ -138,6 +138,11 @@ public:
         Frame frame{};       // its synced position is not set
         Sequence before = 0; // the published sequence when the frame was staged
         std::size_t count = 0;
+
+        // The write path passes a copy to its out-of-line branches, so that the original can stay in registers.
+        [[gnu::always_inline]] Staged copy() const noexcept {
+            return {{.position = frame.position, .kind = frame.kind, .records = frame.records}, before, count};
+        }
     };
 
     // Appends and publishes one frame. `fill(char* at, Sequence first)` must write LogRecords that total `body_bytes`,
@@ -177,7 +182,7 @@ public:
         if (count == 1 && kind == FrameKind::records) [[likely]]
             index(reinterpret_cast<LogRecord*>(at), before, hash...);
         else
-            index_all(staged);
+            index_all(staged.copy());
         return staged;
     }
 
@@ -186,7 +191,7 @@ public:
         KVILT_ASSERT(staged.frame.position == state_.log->end()); // invariant 4
         auto end = state_.log->commit(staged.frame.kind, staged.frame.records.size());
         if (!end) [[unlikely]] {
-            unstage(staged);
+            unstage(staged.copy());
             state_.health.reject_writes_after(end.error());
         }
         return end; // a second return statement would defeat NRVO on every write
@@ -206,7 +211,7 @@ public:
             if (!state_.snapshots.any() && state_.copies.bytes() == 0) [[likely]]
                 unlink_older_versions(staged.frame);
             else
-                detach_older_versions(staged.frame);
+                detach_older_versions(staged.copy().frame);
         }
     }
 
