@@ -154,7 +154,7 @@ public:
 
     // A seek key for the block that lies about `offset` bytes into the file. Empty if the index cannot be read.
     Bytes key_near(std::uint64_t offset) const {
-        if (!load()) return {};
+        if (!load()) return ""; // not a null view, because a seek passes the key to memcpy()
         const std::size_t blocks = parts_.index.blocks();
         return parts_.index.separator(std::min(static_cast<std::size_t>(offset * blocks / file_.bytes), blocks - 1));
     }

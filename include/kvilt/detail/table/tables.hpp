@@ -472,7 +472,7 @@ private:
         double garbage_bytes = 0;
         Cursor cursor({&file, 1}, reads::CacheUse::bypass);
         for (std::uint64_t at = 0; at < stretches; ++at) {
-            cursor.seek(at == 0 ? Bytes() : file.reader->key_near(file.reader->file().bytes * at / stretches));
+            cursor.seek(at == 0 ? Bytes("") : file.reader->key_near(file.reader->file().bytes * at / stretches));
             std::optional<std::string> settled; // the last key with a version that every reader sees
             for (int n = 0; n < stretch_records && cursor.valid(); ++n, cursor.next()) {
                 const Record& record = cursor.record();
