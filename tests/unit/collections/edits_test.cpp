@@ -51,8 +51,8 @@ TEST_CASE("a renamed field is refused until a migration keeps or erases its valu
     const auto rename = migration<1>(renamed("cents", "balance"));
     CHECK(advises(load<Balance>(store), R"(kvilt::migration<1>(kvilt::renamed("cents", "balance")))"));
     CHECK(advises(load<Balance>(store), R"(kvilt::migration<1>(kvilt::dropped("cents")))"));
-    CHECK(advises(load<Balance>(store, migration<1>(renamed("cent", "balance"))), "check the spelling"));
-    CHECK(advises(load<Balance>(store, migration<1>(renamed("balance", "cents"))), "check the spelling"));
+    CHECK(advises(load<Balance>(store, migration<1>(renamed("cent", "balance"))), "spelling and order"));
+    CHECK(advises(load<Balance>(store, migration<1>(renamed("balance", "cents"))), "spelling and order"));
     CHECK(advises(load<Balance>(store, migration<1>(renamed("cents", "balanse"))), "`cents` is gone"));
     CHECK(load<Balance>(store, migration<1>(renamed("a.cents", "balance"))).error() == Errc::invalid_argument);
     CHECK(advises(load<Holder<Cents>>(store), "`value.cents` is new"));

@@ -155,13 +155,13 @@ public:
                 if (type_.field(to, gone.name) != nullptr || program_.drops(path, stage_.first)) continue;
                 const Place* const successor = successor_of(gone, to);
                 if (successor == nullptr) continue;
-                KVILT_TRY(check_later_renames(path, successor->path));
                 known_.insert(successor->path);
                 std::string added = successor->path;
                 std::erase(added, Conversion::reused_name_mark);
                 if (added == path)
                     return refuse_edit("the renames would erase the field `" + path +
                                        "`: check their spelling and order, and swap two names by way of a third");
+                KVILT_TRY(check_later_renames(path, successor->path));
                 needs_function |= successor->owner != to || fit_of(gone.text, successor->part.text) == Fit::unreadable;
                 const std::string comma = drops.empty() ? "" : ", ";
                 changes += comma + "field `" + path + "` is gone and `" + added + "` is new";
