@@ -1,8 +1,10 @@
 // Randomized upgrade scenarios, in which versions of one program open a table in any order, fail, crash and run side by
 // side. A model tracks every acknowledged field. After each step, no field may be lost and every index must match the
-// rows. See docs/design/testing.md.
+// rows. In most local stories, the program also has two maps and opens everything with kvilt::upgrade().
+// See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/transaction.hpp>
 
@@ -135,6 +137,13 @@ inline const auto with_title = kvilt::migration<2>(kvilt::renamed("name", "title
 using Model = std::map<int, Fields>;
 enum class Write { put, update, transaction, erase, clear };
 
+// The type of two maps. "prices" has as many migrations as the table, and each multiplies the prices. Migration 1 also
+// adds the old prices to "archive", which earlier versions do not have.
+using Amounts = kvilt::Map<int, std::int64_t>;
+using AmountsModel = std::map<int, std::int64_t>;
+inline constexpr int amount_keys = 8;
+inline constexpr std::int64_t price_factors[] = {1, 100, 700};
+
 // One running program with its open table.
 struct Program {
     int version = 0;
@@ -143,6 +152,8 @@ struct Program {
     std::function<Fields(const Fields& written, const Fields& stored)> result{};
     std::function<Result<std::string>(const Model&)> check{}; // returns what is wrong
     std::function<Result<void>(bool drops_index)> maintain{};
+    std::function<Result<void>(int id, std::int64_t)> set_price{}; // empty unless the program has the maps
+    std::function<AmountsModel()> prices{};
 };
 
 // Returns how the rows and indexes of `table` differ from the model, or an empty string.
@@ -200,8 +211,23 @@ Program program_of(int version, S& store, Table table) {
     return program;
 }
 
-// Mistakes of the library, imitated by editing its catalogue. The stories must find each of them.
-enum class Bug { none, forgets_indexes, forgets_schemas, forgets_migrations, publishes_unbuilt_indexes };
+template <class Map>
+AmountsModel amounts_in(const Map& map) {
+    AmountsModel all;
+    for (int key = 0; key < amount_keys; ++key) // hashed shards have no scans
+        if (const auto amount = map.get(key).value()) all[key] = *amount;
+    return all;
+}
+
+// Mistakes of the library, most of them imitated by editing its catalogue. The stories must find each of them.
+enum class Bug {
+    none,
+    forgets_indexes,
+    forgets_schemas,
+    forgets_migrations,
+    publishes_unbuilt_indexes,
+    publishes_one_by_one
+};
 
 struct Totals {
     std::size_t opens = 0;
@@ -209,11 +235,13 @@ struct Totals {
     std::size_t failed_upgrades = 0;
     std::size_t disturbed_migrations = 0;
     std::size_t crashes = 0;
+    std::size_t joint_recoveries = 0;
 
     std::string text() const {
         return std::to_string(opens) + " opens, " + std::to_string(writes) + " acknowledged writes, " +
                std::to_string(failed_upgrades) + " failed upgrades, " + std::to_string(disturbed_migrations) +
-               " disturbed migrations, " + std::to_string(crashes) + " crashes";
+               " disturbed migrations, " + std::to_string(crashes) + " crashes, " + std::to_string(joint_recoveries) +
+               " starts after a failed or interrupted upgrade of several collections";
     }
 };
 
@@ -224,7 +252,7 @@ template <class World>
 class Story {
 public:
     Story(World& world, std::uint64_t seed, Totals& totals, Bug bug = Bug::none)
-        : world_(world), totals_(totals), random_(seed), bug_(bug) {}
+        : world_(world), totals_(totals), random_(seed), bug_(bug), has_maps_(World::processes == 1 && seed % 3 != 0) {}
 
     // Returns what went wrong, or an empty string.
     std::string run() {
@@ -255,6 +283,12 @@ public:
 
 private:
     struct Interruption {};
+    using Hook = std::function<Result<void>()>;
+    struct Start {
+        std::size_t slot;
+        int version;
+        Hook price_hook; // runs for each price that is migrated
+    };
 
     std::size_t below(std::size_t end) { return random_() % end; }
     void fail(const std::string& what) {
@@ -265,44 +299,92 @@ private:
     static std::uint32_t migration_of(int version) { return version < 4 ? 0 : static_cast<std::uint32_t>(version - 3); }
 
     Result<Program> open_version(std::size_t slot, int version, bool is_troubled) {
-        auto& in = store(slot);
-        const auto made = [&](auto table) -> Result<Program> {
-            if (!table) return std::unexpected(table.error());
-            return program_of(version, in, std::move(*table));
-        };
-        // Functions stay with their table, but only an open() is disturbed.
+        // Functions stay with their collection, but only an open() is disturbed.
         const auto calls_left = std::make_shared<std::size_t>(is_troubled ? 1 + below(3) : 0);
-        const auto to_cents = kvilt::migration<1>([this, slot, calls_left](Version3 row) -> Result<Version3> {
-            if (*calls_left != 0 && --*calls_left == 0) KVILT_TRY(disturb(slot));
-            row.cents *= 100;
-            return row;
-        });
-        const auto& rename = with_title;
+        const Hook trouble = [this, slot, calls_left] {
+            return *calls_left != 0 && --*calls_left == 0 ? disturb(slot) : Result<void>();
+        };
+        const Hook calm = [] { return Result<void>(); };
+        const bool in_prices = has_maps_ && below(3) != 0;
+        const auto to_cents =
+            kvilt::migration<1>([hook = in_prices ? calm : trouble](Version3 row) -> Result<Version3> {
+                KVILT_TRY(hook());
+                row.cents *= 100;
+                return row;
+            });
+        const Start start{slot, version, in_prices ? trouble : calm};
         const auto open_table = [&]() -> Result<Program> {
             using Third = NumberedUsers<Version3, Index<&Version3::group>, UniqueIndex<&Version3::name>,
                                         Index<&Version3::note, &Version3::cents>>;
             switch (version) {
             case 0:
-                return made(Users<Version0, Index<&Version0::group>, Index<&Version0::cents>>::open(in, "users"));
+                return open_as<Users<Version0, Index<&Version0::group>, Index<&Version0::cents>>>(start);
             case 1:
-                return made(
-                    NumberedUsers<Version1, UniqueIndex<&Version1::badge>, Index<&Version1::tags>>::open(in, "users"));
+                return open_as<NumberedUsers<Version1, UniqueIndex<&Version1::badge>, Index<&Version1::tags>>>(start);
             case 2:
-                return made(Users<Version2>::open(in, "users"));
+                return open_as<Users<Version2>>(start);
             case 3:
-                return made(Third::open(in, "users"));
+                return open_as<Third>(start);
             case 4:
-                return made(Third::open(in, "users", to_cents));
+                return open_as<Third>(start, to_cents);
             default:
-                if (step_ % 2 == 0)
-                    return made(NumberedUsers<Version4, ByBracket<1>>::open(in, "users", to_cents, rename));
-                return made(
-                    Users<Version4, Index<&Version4::title>, ByBracket<2>>::open(in, "users", to_cents, rename));
+                if (step_ % 2 == 0) return open_as<NumberedUsers<Version4, ByBracket<1>>>(start, to_cents, with_title);
+                return open_as<Users<Version4, Index<&Version4::title>, ByBracket<2>>>(start, to_cents, with_title);
             }
         };
         Result<Program> program = open_table();
         *calls_left = 0;
         return program;
+    }
+
+    template <class Table, class... Migrations>
+    Result<Program> open_as(const Start& start, const Migrations&... migrations) {
+        auto& in = store(start.slot);
+        if (!has_maps_ || bug_ == Bug::publishes_one_by_one) {
+            KVILT_TRY_ASSIGN(table, Table::open(in, "users", migrations...));
+            if (!has_maps_) return program_of(start.version, in, std::move(table));
+        }
+        if constexpr (World::processes == 1) {
+            KVILT_TRY_ASSIGN(all,
+                             upgrade_with_maps<sizeof...(Migrations)>(start, Table::declare("users", migrations...)));
+            Program program = program_of(start.version, in, std::move(std::get<0>(all)));
+            add_prices(program, std::get<1>(all));
+            return program;
+        }
+        std::unreachable();
+    }
+
+    template <std::size_t migration>
+    auto upgrade_with_maps(const Start& start, const auto& users) {
+        auto& in = store(start.slot);
+        const auto [first, second] = price_migrations(in, start.price_hook);
+        if constexpr (migration == 0)
+            return kvilt::upgrade(in, users, Amounts::declare("prices"));
+        else if constexpr (migration == 1)
+            return kvilt::upgrade(in, users, Amounts::declare("prices", first), Amounts::declare("archive"));
+        else
+            return kvilt::upgrade(in, users, Amounts::declare("prices", first, second), Amounts::declare("archive"));
+    }
+
+    template <class S>
+    static auto price_migrations(S&, const Hook& hook) {
+        const auto first = [hook](std::int64_t price, kvilt::Transaction<S>& t) -> Result<std::int64_t> {
+            auto archive = t.in(Amounts::declare("archive")); // counts each price, so a repeated write would show
+            KVILT_TRY_ASSIGN(count, archive.get(static_cast<int>(price)));
+            archive.put(static_cast<int>(price), count.value_or(0) + 1);
+            KVILT_TRY(hook());
+            return price * 100;
+        };
+        const auto second = [hook](std::int64_t price) -> Result<std::int64_t> {
+            KVILT_TRY(hook());
+            return price * 7;
+        };
+        return std::pair(kvilt::migration<1>(first), kvilt::migration<2>(second));
+    }
+
+    static void add_prices(Program& program, auto prices) {
+        program.set_price = [prices](int id, std::int64_t price) mutable { return prices.put(id, price); };
+        program.prices = [prices] { return amounts_in(prices); };
     }
 
     // Opens the table with the newest struct, but with only half of the migration that it needs.
@@ -332,20 +414,38 @@ private:
         const std::size_t released = std::min<std::size_t>(6, 3 + 5 * step_ / steps);
         const auto version = static_cast<int>(below(3) == 0 ? released - 1 : below(released));
         const auto start = [&] { open(slot, version, version > 3 && below(2) == 0); };
-        if (below(3) != 0) return start();
-        programs_ = {};
-        crash_during(start);
+        bool has_failed = false;
+        if (below(3) != 0) {
+            start();
+            has_failed = !programs_[slot];
+        } else {
+            programs_ = {};
+            has_failed = crash_during(start);
+        }
+        if (has_failed && below(2) == 0) recover(slot); // otherwise, any version may meet the leftovers
     }
 
-    void crash_during(const std::function<void()>& action) {
+    // The previous version must start, unless a newer one has published its upgrade. Then that one must.
+    void recover(std::size_t slot) {
+        programs_ = {};
+        open(slot, is_outdated(previous_) ? 3 + static_cast<int>(migration_) : previous_, false);
+        if (!programs_[slot]) fail("neither version starts");
+        totals_.joint_recoveries += has_maps_;
+    }
+
+    bool crash_during(const std::function<void()>& action) {
+        const int previous = previous_;
         const bool crashed = world_.crashes_during(random_, [&] {
             action();
             programs_ = {};
         });
         totals_.crashes += crashed;
         log_ += crashed ? "crash " : "stop ";
+        if (!crashed) return false;
+        previous_ = previous;
         // The crash may have come before or after the moment at which a migration or a wider type took effect.
-        if (crashed) follow_catalogue();
+        follow_catalogue();
+        return true;
     }
 
     void open(std::size_t slot, int version, bool is_troubled) {
@@ -362,6 +462,7 @@ private:
         if (program) {
             if (migration_ != migration_of(version)) fail("an open() has succeeded with another migration");
             ++totals_.opens;
+            previous_ = version;
             programs_[slot] = std::move(*program);
             return check(slot);
         }
@@ -395,6 +496,10 @@ private:
             if (migration_ == 0 && now != 0) fields.cents *= 100;
             if (migration_ != 0 && now == 0 && bug_ == Bug::none) fields.cents /= 100; // lost in the crash
         }
+        if (migration_ == 0 && now != 0) {
+            archive_.clear();
+            for (const auto& [id, price] : prices_) ++archive_[static_cast<int>(price)];
+        }
         if (bug_ == Bug::none || now > migration_) migration_ = now;
         is_wide_ = false;
         for (const auto& schema : entry.schemas) is_wide_ |= schema.shape.contains("i64");
@@ -427,6 +532,10 @@ private:
         if (!*written) return model_.contains(id) ? fail("an update has missed its row") : void();
         if (migration_of(program.version) != migration_) fail("a program has written that lacks a migration");
         ++totals_.writes;
+        if (has_maps_) {
+            const std::int64_t price = prices_[id % amount_keys] = static_cast<std::int64_t>(below(amount_keys));
+            program.set_price(id % amount_keys, price * price_factors[migration_]).value();
+        }
         if (kind == Write::clear)
             model_.clear();
         else if (kind == Write::erase)
@@ -468,7 +577,17 @@ private:
         if constexpr (requires { world_.secondary(); }) {
             const Result<std::string> seen = read_secondary(world_.secondary());
             if (!seen || !seen->empty()) fail("in a secondary: " + (seen ? *seen : seen.error().message()));
+            if (has_maps_) check_maps(slot);
         }
+    }
+
+    void check_maps(std::size_t slot) {
+        AmountsModel expected = prices_;
+        for (auto& [id, price] : expected) price *= price_factors[migration_];
+        if (programs_[slot]->prices() != expected) fail("the prices do not match the table's migration");
+        const auto archive = Amounts::open_existing(store(slot), "archive");
+        if (migration_ == 0 ? archive.has_value() : !archive || amounts_in(*archive) != archive_)
+            fail("the archive was not published together with the migration");
     }
 
     // Reads the table with a type that has every field, and with the migrations that the writer has applied.
@@ -517,8 +636,12 @@ private:
     Totals& totals_;
     std::mt19937_64 random_;
     Bug bug_;
+    bool has_maps_;
     std::array<std::optional<Program>, 2> programs_{};
     Model model_{};
+    AmountsModel prices_{}; // without the factor of the migrations
+    AmountsModel archive_{};
+    int previous_ = 0; // the last version that has started
     int last_inserted_ = 0;
     std::uint32_t migration_ = 0;
     bool is_wide_ = false;

@@ -74,8 +74,8 @@ TEST_CASE("no upgrade scenario loses a field or corrupts an index") {
 
 TEST_CASE("upgrade scenarios catch planted bugs") {
     using stories::Bug;
-    for (const Bug bug :
-         {Bug::forgets_indexes, Bug::forgets_schemas, Bug::forgets_migrations, Bug::publishes_unbuilt_indexes}) {
+    for (const Bug bug : {Bug::forgets_indexes, Bug::forgets_schemas, Bug::forgets_migrations,
+                          Bug::publishes_unbuilt_indexes, Bug::publishes_one_by_one}) {
         std::string wrong;
         stories::Totals totals;
         for (std::uint64_t seed = 0; seed < 300 && wrong.empty(); ++seed) {
