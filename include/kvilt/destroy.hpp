@@ -11,6 +11,7 @@
 #include <kvilt/env/posix.hpp>
 
 #include <algorithm>
+#include <charconv>
 #include <memory>
 #include <string>
 #include <utility>
@@ -22,9 +23,11 @@ namespace kvilt {
 struct DestroyOptions {
     /// The directories that the store's partition options choose for its shards or nodes, if any.
     ///
-    /// The store does not record these, so destroy() leaves the ones that are not listed alone. A ring whose membership
-    /// has changed does record its directories, and they need not be listed.
+    /// The store does not record these, and destroy() fails if one is missing. A ring whose membership has changed does
+    /// record its directories, and they need not be listed.
     std::vector<std::string> node_directories{};
+    /// Deletes the store even if some of its shards or nodes cannot be found. Use this when their disks are lost.
+    bool ignore_missing_nodes = false;
     /// How long to wait for another store to release each directory lock. By default, the call fails immediately.
     Duration lock_timeout{};
     /// The file system and other system services to use.
@@ -48,7 +51,8 @@ struct DestroyOptions {
 ///     of kvilt; or a node directory belongs to another store.
 /// @retval Errc::corruption The directory has files or subdirectories that are named like a store's, but nothing
 ///     confirms that they are. Delete them by hand.
-/// @retval Errc::invalid_argument All shards or nodes are in other directories, and `options` lists none of them.
+/// @retval Errc::invalid_argument A shard or node was not found, because `options` does not list its directory, or its
+///     disk is lost or not mounted.
 /// @retval Errc::full The file system cannot even create an empty file.
 /// @retval Errc::io A file operation failed.
 [[nodiscard]] KVILT_DECL Result<void> destroy(const std::string& directory, const DestroyOptions& options = {});

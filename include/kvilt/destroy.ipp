@@ -17,9 +17,29 @@ inline bool is_distributed(const engine::Formats& formats) noexcept {
     return false;
 }
 
+// Returns how many shards or nodes a store with these formats was created with. Without a "nodes/N" part, this is a
+// lower bound, because a ring may have more replicas than shards.
+inline std::size_t initial_node_count(const engine::Formats& formats) {
+    std::size_t count = 1;
+    for (const auto& [slot, format] : formats) {
+        if (slot != "partition layout" && slot != engine::node_format) continue;
+        const std::size_t nodes = format.rfind("nodes/");
+        const char* const end = format.data() + format.size();
+        std::size_t stated = 0;
+        if (nodes != std::string::npos)
+            std::from_chars(format.data() + format.find('/', nodes) + 1, end, stated);
+        else if (format.starts_with("hash_mod/"))
+            std::from_chars(format.data() + format.find('/') + 1, end, stated);
+        else if (format.starts_with("range/") && format != "range/")
+            stated = 2 + static_cast<std::size_t>(std::count(format.begin(), format.end(), ','));
+        count = std::max(count, stated);
+    }
+    return count;
+}
+
 // Deletes a store in steps that a crash may interrupt.
 //
-// 1. Every directory is checked and locked before anything is changed.
+// 1. Every directory is found, checked and locked before anything is changed.
 // 2. The store stays intact until its CURRENT is atomically replaced by an empty file, which no release can open.
 // 3. A marker file is durable before that. It proves to a later call that the remaining files belong to a store, and
 //    its name tells whether the subdirectories do. Both files are empty, so that they fit on a full disk.
@@ -93,10 +113,12 @@ private:
         KVILT_TRY_ASSIGN(current, has("CURRENT") ? head_of("CURRENT") : std::string());
         has_nodes_ = has(Manifest::destroying_shards_name + 1);
         is_store_ = current.empty() && (has_nodes_ || has(Manifest::destroying_name + 1));
-        if (is_store_) return {};
+        is_resumed_ = is_store_;
+        if (is_resumed_) return {};
         const auto manifest = Manifest::read(options_.environment, directory_);
         if (manifest) {
             identity_ = manifest->identity();
+            nodes_expected_ = initial_node_count(manifest->state().formats);
             is_store_ = true;
             const bool is_one_node =
                 !has(is_node) &&
@@ -140,19 +162,26 @@ private:
         Names chosen;
         for (const std::string& path : options_.node_directories) chosen.push_back(files_.absolute(path));
         KVILT_TRY_ASSIGN(table, cluster::MembersFile(files_, directory_).read());
+        std::size_t members = 0;
         if (table)
             for (const cluster::MemberTable::Member& member : table->members) {
+                if (member.state == cluster::MemberState::present || member.state == cluster::MemberState::leaving)
+                    ++members;
                 const std::string& path = member.spec.directory;
                 if (path.empty() || member.state == cluster::MemberState::gone) continue;
                 chosen.push_back(path.starts_with("./") ? directory_ + path.substr(1) : path);
             }
-        if (identity_ != 0 && chosen.empty() && !has(is_node))
-            return failure(Errc::invalid_argument, "destroy store",
-                           "the shards or nodes of " + directory_ + " are elsewhere: list them in .node_directories");
         for (const std::string& name : names_)
             if (is_node(name)) KVILT_TRY(add_node(directory_ + "/" + name, true));
         for (const std::string& path : chosen) KVILT_TRY(add_node(path, is_within(lexically_normal(path), directory_)));
-        return {};
+        if (table) nodes_expected_ = members;
+        // A node that is left behind would bring its data back when a ring is created in the same place.
+        if (nodes_found_ >= nodes_expected_ || is_resumed_ || options_.ignore_missing_nodes) return {};
+        return failure(Errc::invalid_argument, "destroy store",
+                       "found only " + std::to_string(nodes_found_) + " of the " + std::to_string(nodes_expected_) +
+                           " shards or nodes of " + directory_ +
+                           ": mount their disks and list them in "
+                           ".node_directories, or set .ignore_missing_nodes if they are lost");
     }
 
     Result<void> add_node(const std::string& node, bool is_inside) {
@@ -165,12 +194,17 @@ private:
             return failure(Errc::incompatible, "destroy store",
                            node + " does not name " + directory_ + " as its owner: destroy() it separately");
         }
-        if (const auto manifest = Manifest::read(options_.environment, node))
+        if (const auto manifest = Manifest::read(options_.environment, node)) {
             if (!is_distributed(manifest->state().formats)) return {}; // a separate store that is named like a shard
+            nodes_expected_ = std::max(nodes_expected_, initial_node_count(manifest->state().formats));
+        }
         // An identity of 0 would skip some of the checks. If the real one is lost, 1 matches no other manifest.
         KVILT_TRY(engine::NodeOwner(files_, directory_, identity_ | 1, node).check());
+        const std::size_t locked_before = locked_.size();
         KVILT_TRY(lock(node));
         KVILT_TRY_ASSIGN(own, engine::list_store_files(files_, node));
+        const auto is_data = [](Bytes name) { return has_records(name) || name.starts_with("manifest-"); };
+        if (locked_.size() > locked_before && std::any_of(own.begin(), own.end(), is_data)) ++nodes_found_;
         nodes_.push_back({node, std::move(own)});
         return {};
     }
@@ -231,8 +265,11 @@ private:
     std::string directory_;
     Names names_{}; // the entries of directory_
     bool is_store_ = false;
+    bool is_resumed_ = false; // an interrupted call may have deleted some nodes already
     bool has_nodes_ = false;
-    std::uint64_t identity_ = 0; // 0 unless the manifest is readable
+    std::size_t nodes_expected_ = 0;
+    std::size_t nodes_found_ = 0; // distinct directories that hold data
+    std::uint64_t identity_ = 0;  // 0 unless the manifest is readable
     std::vector<Node> nodes_{};
     std::vector<FileId> locked_{};
     std::vector<std::unique_ptr<DirectoryLock>> locks_{};

@@ -119,6 +119,33 @@ TEST_CASE("destroy checks every shard before it deletes any") {
     CHECK(world.files().list("disk").value().empty());
 }
 
+TEST_CASE("destroy deletes nothing unless it finds every shard") {
+    MemoryWorld world;
+    Shards::Options options = one_shard_elsewhere;
+    SUBCASE("with fewer nodes than shards") {}
+    SUBCASE("with one node per shard") { options.partition.shards = 2; }
+    create<Shards>(world.environment(), options);
+    world.files().create_directory("mount point").value();
+    for (const Names& listed : {Names{}, Names{"dsik"}, Names{"mount point"}, Names{"store/shard-0", "store"}})
+        CHECK(error_of(destroy_in(world, "store", listed)) == Errc::invalid_argument);
+    CHECK(Shards::open("store", options, world.environment()).value().contains("7").value());
+    world.files().remove("store/CURRENT").value();
+    CHECK(error_of(destroy_in(world)) == Errc::invalid_argument);
+    CHECK(destroy_in(world, "store", {"disk"}));
+}
+
+TEST_CASE("destroy reads the number of nodes from every kind of layout") {
+    const auto count = [](const char* layout) {
+        return destroying::initial_node_count({{"partition layout", layout}});
+    };
+    CHECK(count("range/") == 1);
+    CHECK(count("range/g,nodes") == 3);
+    CHECK(count("range/g,nodes/nodes/2") == 2);
+    CHECK(count("slots/4096/nodes/3:1,2@nodes@site,0.5@@site") == 3);
+    CHECK(destroying::initial_node_count({{"partition layout", "hash_mod/2"}, {"node", "nodes/3"}}) == 3);
+    CHECK(destroying::initial_node_count({{"node", "7"}}) == 1);
+}
+
 TEST_CASE("destroy can be repeated if the directory of a shard remains") {
     MemoryWorld world;
     create<Shards>(world.environment(), one_shard_elsewhere);
@@ -135,8 +162,8 @@ TEST_CASE("a sharded store is not created around a shard of an earlier store") {
     for (int n = 0; n < 20; ++n) batch.put(std::to_string(n), "value");
     open().value().apply(batch, {.sync = true}).value();
 
-    SUBCASE("after destroy() was not told about that shard") {
-        destroy_in(world).value();
+    SUBCASE("after destroy() was told to ignore that shard") {
+        destroy("store", {.ignore_missing_nodes = true, .environment = world.environment()}).value();
         for (int attempt = 0; attempt < 2; ++attempt) CHECK(error_of(open()) == Errc::incompatible);
         destroy_in(world, "disk").value();
         CHECK(open());

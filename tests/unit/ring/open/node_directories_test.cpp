@@ -246,8 +246,32 @@ TEST_CASE("a ring that exists fails error_if_exists until destroy has removed al
     CHECK(refused());
     std::filesystem::remove(root / "ring/CURRENT");
     CHECK(refused());
+    std::filesystem::rename(root / "fourth", root / "unmounted");
+    CHECK(!kvilt::destroy(root / "ring"));
+    std::filesystem::rename(root / "unmounted", root / "fourth");
     kvilt::destroy(root / "ring").value();
     CHECK(!std::filesystem::exists(root / "ring"));
     CHECK(std::filesystem::is_empty(root / "fourth"));
     CHECK(!Slotted::open(root / "ring", fresh).value().contains(key(1)).value());
+}
+
+TEST_CASE("destroy leaves no node behind that would bring a ring's data back") {
+    const TemporaryDirectory root;
+    const Slotted::Options options{.partition = {.nodes = {{}, {.directory = root / "1"}, {.directory = root / "2"}}}};
+    {
+        auto store = Slotted::open(root / "ring", options).value();
+        fill(store);
+        store.close().value();
+    }
+    const auto refused = kvilt::destroy(root / "ring", {.node_directories = {root / "1"}});
+    REQUIRE(!refused);
+    CHECK(refused.error().message().contains("only 2 of the 3"));
+    check_opens_complete(root / "ring", options);
+
+    auto formats = engine::Manifest::read(Environment::system(), root / "ring").value().state().formats;
+    std::erase_if(formats, [](const auto& format) { return format.first == "partition layout"; });
+    CHECK(destroying::initial_node_count(formats) == 3); // as with partition::Single, whose layout is empty
+
+    kvilt::destroy(root / "ring", {.node_directories = {root / "1", root / "2"}}).value();
+    CHECK(!Slotted::open(root / "ring", options).value().contains(key(1)).value());
 }

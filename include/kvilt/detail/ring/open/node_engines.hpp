@@ -57,7 +57,10 @@ public:
     Result<void> create_manifest() {
         if constexpr (P::on_disk) {
             if (disk_.manifest) return {};
-            auto made = engine::Manifest::create(disk_.environment, disk_.directory, {.formats = options_.formats});
+            engine::Formats formats = options_.formats;
+            // destroy() needs the number of nodes, which not every partition layout states.
+            formats.emplace_back(engine::node_format, "nodes/" + std::to_string(directories_.all().size()));
+            auto made = engine::Manifest::create(disk_.environment, disk_.directory, {.formats = std::move(formats)});
             if (!made) return std::unexpected(std::move(made).error());
             disk_.manifest = std::move(*made);
             ring_exists_ = true;
