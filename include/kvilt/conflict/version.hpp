@@ -16,9 +16,7 @@ namespace kvilt::conflict {
 /// Read the key with `fetch()` and pass the returned context to the write. If another write has happened in between,
 /// the write fails with `Errc::conflict`. A write without a context succeeds only if the key has no value.
 ///
-/// With replication::LeaderFollower, this is an exact compare-and-set. If several replicas accept writes independently,
-/// two writes can both replace the same version. All replicas then keep the cell with the greater (version, node,
-/// incarnation, tombstone flag, value), and the other write is lost.
+/// This is an atomic compare-and-set. It requires replication::LeaderFollower, whose leader checks every write.
 ///
 /// The stamp layout is `u64 version | u32 node | u32 incarnation | u8 flags`, where flag 1 marks a tombstone.
 struct Version {
@@ -32,8 +30,8 @@ struct Version {
     static constexpr std::string_view format = "version/1";
     /// Writes are totally ordered, so reads never return siblings.
     static constexpr Capabilities provides{Capability::total_order};
-    /// This policy requires a replicated store.
-    static constexpr Capabilities needs{Capability::replicated};
+    /// This policy requires a replicated store with leaders.
+    static constexpr Capabilities needs{Capability::replicated, Capability::leader};
     /// Any two cells have a clear winner.
     static constexpr bool total_order = true;
     /// The size of the stamp in each record, in bytes.
@@ -136,5 +134,20 @@ private:
 };
 
 } // namespace kvilt::conflict
+
+namespace kvilt::unsafe {
+
+/// Opens a leaderless ring that kvilt 0.14 or earlier created with conflict::Version.
+///
+/// Each replica checks versions on its own, so two writes can both replace the same version. All replicas then keep the
+/// cell with the greater (version, node, incarnation, tombstone flag, value), and the other write is lost.
+struct LeaderlessVersion : conflict::Version {
+    /// The name of this policy in diagnostics.
+    static constexpr std::string_view name = "unsafe::LeaderlessVersion";
+    /// This policy requires a replicated store.
+    static constexpr Capabilities needs{Capability::replicated};
+};
+
+} // namespace kvilt::unsafe
 
 #include <kvilt/detail/core/restore_macros.def>
