@@ -185,8 +185,9 @@ Result<void> with_store(const std::string& text, Access access, Use use) {
         return use_and_close(Directory(std::move(store)));
     }
     const auto open = [&]<class S>(std::type_identity<S>) -> Result<void> {
-        KVILT_TRY_ASSIGN(store,
-                         S::open({.endpoints = place.endpoints, .prefix = place.prefix, .credentials = credentials()}));
+        typename S::Options options{.endpoints = place.endpoints, .prefix = place.prefix, .credentials = credentials()};
+        if constexpr (requires { options.allow_eviction; }) options.allow_eviction = access == Access::read;
+        KVILT_TRY_ASSIGN(store, S::open(options));
         return use_and_close(std::move(store));
     };
 #ifdef KVILT_TOOL_WITH_ETCD

@@ -47,6 +47,7 @@ public:
         check_new_stores("yard", "yard\xff");
         check_plain_store_within_terminator();
         check_store_of_0_6();
+        check_forgotten_layout();
         CHECK(Store::open({.endpoints = endpoints_, .prefix = "shop#kvilt:keys/"}).error() == Errc::invalid_option);
     }
 
@@ -78,6 +79,14 @@ private:
             CHECK(keys_of(plain).empty());
         }
         CHECK(shorter.get("a").value() == "1");
+    }
+
+    void check_forgotten_layout() const {
+        for (const char* prefix : {"dock/", "pier"}) open(prefix, KeyLayout::terminated).put("a", "1").value();
+        CHECK(open("pier").get("a").value() == "1");
+        const auto automatic = Store::open({.endpoints = endpoints_, .prefix = "dock/", .call_time_max = patience});
+        CHECK((!automatic && automatic.error() == Errc::incompatible));
+        CHECK(open("dock/", KeyLayout::terminated).get("a").value() == "1");
     }
 
     // kvilt 0.6.0 wrote the prefix and the key, and no layout record.

@@ -32,7 +32,8 @@ struct Credentials {
 /// Determines how the `.prefix` option and a key are combined into the key's name on the server.
 enum class KeyLayout : std::uint8_t {
     /// Uses `plain` if the prefix is empty, if it ends with `/` or `:`, or if the store already has keys in the plain
-    /// layout. Otherwise uses `terminated`. The first `open()` records the choice on the server.
+    /// layout. Otherwise uses `terminated`. The first `open()` records the choice on the server. If the prefix calls
+    /// for `plain` but the store was created as `terminated`, `open()` fails with `Errc::incompatible`.
     automatic,
 
     /// The prefix is followed directly by the key, as in kvilt 0.6.0. If you select this explicitly, the store owns

@@ -56,7 +56,8 @@ public:
     /// @retval Errc::invalid_option An option is invalid, a TLS file cannot be read, or the endpoints belong to
     ///   different clusters.
     /// @retval Errc::unavailable No server could be reached in time.
-    /// @retval Errc::incompatible The store has a key layout that this version of kvilt does not support.
+    /// @retval Errc::incompatible The store has a key layout that is unknown or must be set in `key_layout`, or a
+    ///   Redis server evicts keys and `allow_eviction` is not set.
     /// @retval Errc::io The servers rejected the connection. `os_code` is `EACCES` if they rejected the credentials,
     ///   and `ENOTSUP` if a forked child process tried to use etcd.
     [[nodiscard]] static Result<RemoteStore> open(const Options& options = {}) {

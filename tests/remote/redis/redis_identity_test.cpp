@@ -93,6 +93,42 @@ TEST_CASE("a store does not open on a replica outside a cluster") {
     }));
 }
 
+// Jobs were lost with a volatile policy too: https://github.com/taskforcesh/bullmq/issues/1046
+TEST_CASE("a server that evicts keys is refused unless the store is a cache") {
+    if (!RedisServers::installed()) return;
+    for (const bool cluster : {false, true}) {
+        CAPTURE(cluster);
+        const RedisServers servers({.masters = cluster ? 2U : 1U, .replicas = 0, .cluster = cluster});
+        const std::size_t last = servers.size() - 1; // owns the key "a"
+        for (std::size_t n = 0; n <= last; ++n)
+            REQUIRE(servers.ask(n, "ACL SETUSER shop on >word ~* +@all -config").starts_with("OK"));
+        const auto open = [](const std::vector<std::string>& endpoints, bool is_cache) {
+            return Sessions::open({.endpoints = endpoints,
+                                   .credentials = {"shop", "word"},
+                                   .call_time_max = patience,
+                                   .refresh_interval = 0s,
+                                   .allow_eviction = is_cache});
+        };
+        const auto is_refused = [](const auto& result) {
+            return !result.has_value() && result.error() == Errc::incompatible &&
+                   result.error().subject.contains("allow_eviction");
+        };
+        Sessions earlier = open(servers.endpoints(), false).value();
+        for (const std::string policy : {"allkeys-lru", "volatile-lru"}) {
+            REQUIRE(servers.ask(last, "CONFIG SET maxmemory-policy " + policy).starts_with("OK"));
+            CHECK(wait_until([&] { return is_refused(open({servers.address(0).text()}, false)); }));
+            CHECK(wait_until([&] { return is_refused(open(servers.endpoints(), false)); }));
+            CHECK(open(servers.endpoints(), true).value().put("a", "1"));
+        }
+        servers.ask(last, "CLIENT KILL USER shop");
+        CHECK(is_refused(earlier.get("a")));
+        CHECK(is_refused(earlier.get_many({"a"})));
+        CHECK(is_refused(earlier.put("a", "2")));
+        REQUIRE(servers.ask(last, "CONFIG SET maxmemory-policy noeviction").starts_with("OK"));
+        CHECK(earlier.get("a").value() == "1");
+    }
+}
+
 TEST_CASE("an idle client learns of a failover") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1});

@@ -106,10 +106,16 @@ public:
                            "this version of kvilt does not recognize the store's key layout: use a newer version");
         }
         const Bytes layout = wanted == KeyLayout::terminated ? terminated_layout : plain_layout;
-        // Ignore a failure to write the layout record. The user has chosen the layout explicitly, so the record is
-        // needed only to tell other stores that this one exists.
-        if (!prefix.empty())
-            if (const auto recorded = read(layout_key); recorded && !*recorded) static_cast<void>(record(layout));
+        if (prefix.empty()) return result(layout);
+        // Ignore a failure to read or write the layout record. The options determine the layout, so the record only
+        // informs other stores and clients.
+        const auto recorded = read(layout_key);
+        if (recorded && !*recorded) static_cast<void>(record(layout));
+        // Following the record could hide keys too, because kvilt 0.14 wrote plain ones in this case (invariant 3).
+        if (automatic && recorded && *recorded == terminated_layout)
+            return failure(Errc::incompatible, "open store",
+                           "the store was created with .key_layout = KeyLayout::terminated: set that option in this "
+                           "client too, or KeyLayout::plain to reach keys that were written without it");
         return result(layout);
     }
 

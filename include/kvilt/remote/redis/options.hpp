@@ -68,9 +68,16 @@ struct Options {
     IdentityCheck identity_check = IdentityCheck::standard;
 
     /// How often a background thread refreshes the cluster's slot map, so that an idle client learns about failovers
-    /// and new nodes. Each refresh sends two small requests to one node. With 0, no thread is started and only errors
+    /// and new nodes. Each refresh sends three small requests to one node. With 0, no thread is started and only errors
     /// trigger a refresh. Must not be negative.
     Timeout refresh_interval = 3s;
+
+    /// Accepts servers that evict keys when their memory is full. Set this only if the store is a cache.
+    ///
+    /// Otherwise, `open()` fails with `Errc::incompatible` if a server's `maxmemory-policy` is not `noeviction`, and so
+    /// does any later call that connects to such a server. A server that does not reveal its policy through `INFO` is
+    /// accepted.
+    bool allow_eviction = false;
 };
 
 /// Statistics of a Redis client since it was opened.

@@ -70,6 +70,7 @@ public:
             if (found.error() != Errc::unavailable || !pause(tries, until)) return std::unexpected(found.error());
         }
         KVILT_TRY(made->cluster_.check_endpoints(until));
+        KVILT_TRY(made->cluster_.check_members(until));
         if (made->cluster_.has_slots() && options.refresh_interval.count() > 0)
             KVILT_TRY(made->start_refreshing(options.refresh_interval));
         return made;
@@ -151,8 +152,7 @@ private:
     };
 
     Client(const Options& options, std::vector<Endpoint> endpoints, Access access)
-        : call_time_max_(options.call_time_max),
-          cluster_(std::move(endpoints), std::move(access), options.identity_check) {}
+        : call_time_max_(options.call_time_max), cluster_(std::move(endpoints), std::move(access), options) {}
 
     Result<void> start_refreshing(std::chrono::milliseconds interval) {
         refresher_ = ThreadExecutor().start([this] {

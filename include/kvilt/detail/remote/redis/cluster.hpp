@@ -26,14 +26,17 @@ namespace kvilt::remote::redis {
 //   1. connect() returns a connection only after its server has matched that identity on that same connection.
 //   2. A slot map is accepted only from a matching server.
 //   3. Each matching server replaces the identity with its own, so the client tracks gradual membership changes.
+//   4. Unless eviction is allowed, a connection is not verified if its server reports an eviction policy. This includes
+//      replicas, because their connections stay in use after a promotion.
 class Cluster {
 public:
-    Cluster(std::vector<Endpoint> endpoints, Access access, IdentityCheck check)
-        : access_(std::move(access)), endpoints_(std::move(endpoints)), check_(check) {}
+    Cluster(std::vector<Endpoint> endpoints, Access access, const Options& options)
+        : access_(std::move(access)), endpoints_(std::move(endpoints)), check_(options.identity_check),
+          allow_eviction_(options.allow_eviction) {}
 
     // Returns a verified connection. On error, no user command has been sent. Fails with Errc::unavailable if the
     // server is unreachable or unrelated to this store's servers, and with Errc::io if the server rejects the user or
-    // presents an untrusted certificate.
+    // presents an untrusted certificate. Fails with Errc::incompatible if the server evicts keys (invariant 4).
     Result<Lease> connect(Server& server, bool replica_reads, const TimeLimit& until) {
         KVILT_TRY_ASSIGN(connection, server.connect(replica_reads, until));
         if (!connection->is_verified()) [[unlikely]]
@@ -59,7 +62,23 @@ public:
                 return failure(Errc::invalid_option, "open store",
                                endpoint.text() + " is unrelated to another server in .endpoints: list the nodes of one "
                                                  "cluster, or one primary and its replicas");
+            KVILT_TRY(check_eviction(*report, one));
             (*connection)->set_verified(true);
+        }
+        return {};
+    }
+
+    // Fails with Errc::incompatible if a member evicts keys. Members that do not respond are checked at their first
+    // use.
+    Result<void> check_members(const TimeLimit& until) {
+        if (allow_eviction_) return {};
+        std::unique_lock lock(mutex_);
+        const std::vector<Server*> members = members_;
+        lock.unlock();
+        for (Server* const member : members) {
+            if (until.passed()) break;
+            const Result<Lease> connection = connect(*member, false, until);
+            if (!connection && connection.error() == Errc::incompatible) return std::unexpected(connection.error());
         }
         return {};
     }
@@ -151,6 +170,15 @@ private:
         return candidates;
     }
 
+    // The volatile-* policies are refused too, because they drop locks and sessions before their TTLs have run out.
+    Result<void> check_eviction(const ServerReport& report, const Server& server) const {
+        if (allow_eviction_ || report.eviction_policy.empty() || report.eviction_policy == "noeviction") return {};
+        return failure(Errc::incompatible, "connect",
+                       server.endpoint().text() + " has maxmemory-policy " + report.eviction_policy +
+                           ", so it drops keys when its memory is full: change the policy to noeviction, or set "
+                           ".allow_eviction = true if the store is a cache");
+    }
+
     Result<ServerReport> verify(Connection& connection, const Server& server, const TimeLimit& until) {
         connection.set_verified(false);
         KVILT_TRY_ASSIGN(report, ServerProbe(connection, server.endpoint(), until).run());
@@ -159,6 +187,7 @@ private:
             return failure(Errc::unavailable, "connect",
                            server.endpoint().text() + " is unrelated to the servers that this store was opened on: if "
                                                       "they were replaced on purpose, reopen the store");
+        KVILT_TRY(check_eviction(report, server));
         identity_ = report.identity;
         connection.set_verified(true);
         return report;
@@ -197,6 +226,7 @@ private:
     const Access access_;
     const std::vector<Endpoint> endpoints_; // as configured
     const IdentityCheck check_;
+    const bool allow_eviction_;
     std::array<std::atomic<Server*>, slot_count> primaries_{};
     std::atomic<std::uint64_t> version_{0};
     std::atomic<bool> has_slots_{true};

@@ -37,6 +37,7 @@ struct Identity {
 struct ServerReport {
     Identity identity{};
     std::vector<SlotRange> slots{}; // empty for a standalone server
+    std::string eviction_policy{};  // empty if the server does not reveal it
 };
 
 // Obtains the ServerReport for one connection. It only reads, and works without the ACL category `@dangerous`.
@@ -45,7 +46,7 @@ public:
     ServerProbe(Connection& connection, const Endpoint& endpoint, const TimeLimit& until)
         : connection_(connection), reply_(connection.reply()), endpoint_(endpoint), until_(until) {}
 
-    // Costs two round trips in a cluster, and up to five for a standalone server. Fails with Errc::unavailable if the
+    // Costs three round trips in a cluster, and up to five for a standalone server. Fails with Errc::unavailable if the
     // server does not respond, has no slots yet, or is a replica outside a cluster. Fails with Errc::io and EACCES if
     // the user lacks a required permission.
     Result<ServerReport> run() {
@@ -53,7 +54,7 @@ public:
         ServerReport report;
         if (reply_.is_error()) {
             KVILT_TRY(check_is_single_primary());
-            KVILT_TRY(identify_single_server(report.identity));
+            KVILT_TRY(identify_single_server(report));
         } else {
             KVILT_TRY(identify_cluster(report));
         }
@@ -79,6 +80,8 @@ private:
         report.identity = {.is_cluster = true, .ids = parse_node_ids(reply_)};
         for (const SlotRange& range : report.slots)
             for (const SlotRange::Node& node : range.nodes) report.identity.ids.push_back(node.id);
+        KVILT_TRY(ask({"INFO", "memory"})); // hosted servers often disable CONFIG
+        report.eviction_policy = field_of(reply_, "maxmemory_policy");
         return {};
     }
 
@@ -102,9 +105,11 @@ private:
     }
 
     // INFO and CONFIG GET both require the ACL category @dangerous. If the server rejects a command, the corresponding
-    // fields of `identity` stay empty.
-    Result<void> identify_single_server(Identity& identity) {
+    // fields of `report` stay empty.
+    Result<void> identify_single_server(ServerReport& report) {
         KVILT_TRY(ask({"INFO"}));
+        report.eviction_policy = field_of(reply_, "maxmemory_policy");
+        Identity& identity = report.identity;
         for (const Bytes name : {"run_id", "master_replid", "master_replid2"})
             identity.ids.emplace_back(field_of(reply_, name));
         identity.installation.append(field_of(reply_, "executable")).append(field_of(reply_, "config_file"));
