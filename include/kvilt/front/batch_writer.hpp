@@ -28,7 +28,7 @@ inline Result<void> refuse_on_error(Batch& batch, Result<void> added) {
 
 /// Adds puts with a TTL to a batch. Obtain one from `batch.in(store)`.
 ///
-/// The batch and the store must outlive the writer, and the batch must be applied to the same store. If a call fails,
+/// The batch and the store must outlive the writer, and any other store refuses to apply the batch. If a call fails,
 /// applying the batch fails with the same error, so it is safe to ignore the individual results.
 template <class S>
 class BatchWriter {
