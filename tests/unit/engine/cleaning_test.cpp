@@ -305,6 +305,7 @@ TEST_CASE("a cache evicts while other threads read, and a stalled reader does no
     done = true;
     reader.join();
     CHECK(intact);
+    cache.compact().value(); // the race decides how much of the main queue is left as overwritten records
 
     const auto write_meanwhile = [&](Bytes value) {
         std::thread([&] {
