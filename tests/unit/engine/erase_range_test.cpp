@@ -224,6 +224,28 @@ TEST_CASE("an erased range is reclaimed without compact() and without reading it
     CHECK(store.get(key_of(100)).value() == std::nullopt);
 }
 
+TEST_CASE("a file is dropped unread exactly if newer range tombstones leave no gap in it") {
+    TableFile file;
+    file.key_first = "b";
+    file.key_last = "f";
+    file.sequence_highest = 10;
+    const auto covers = [&](Sequence first, std::initializer_list<std::pair<Bytes, Bytes>> ranges) {
+        std::vector<RangeTombstone> pieces;
+        for (const auto& [from, to] : ranges) {
+            pieces.emplace_back().sequence = first++;
+            pieces.back().from = from;
+            pieces.back().to = to;
+        }
+        return table::covers_all_of(RangeTombstones(std::move(pieces)), file);
+    };
+    CHECK(covers(11, {{"b", "c"}, {"x", "y"}, {"c", "e"}, {"d", "g"}}));
+    CHECK(covers(11, {{"", "c"}, {"c", ""}}));
+    CHECK(!covers(10, {{"", "c"}, {"c", ""}}));
+    CHECK(!covers(11, {{"a", "c"}, {"c0", "g"}}));
+    CHECK(!covers(11, {{"a", "c"}, {"c", "f"}}));
+    CHECK(!covers(11, {{"b0", "c"}, {"c", "g"}}));
+}
+
 TEST_CASE("an erased range is reclaimed even if its keys were in a memtable awaiting flush") {
     using Threaded = test_stores::SharedTree;
     MemoryWorld world;

@@ -26,6 +26,17 @@ inline bool covers_all_of(const RangeTombstone& tombstone, const TableFile& file
     return file.sequence_highest < tombstone.sequence && tombstone.covers(file.key_first, file.key_last);
 }
 
+// Whether one tombstone covers every record in the file, or several do that erased it piece by piece in key order.
+inline bool covers_all_of(const RangeTombstones& erased, const TableFile& file) noexcept {
+    Bytes first = file.key_first; // all keys before it are covered
+    for (const RangeTombstone& one : erased.elements()) {
+        if (file.sequence_highest >= one.sequence || !one.contains(first)) continue;
+        if (one.ends_above(file.key_last)) return true;
+        first = one.to;
+    }
+    return false;
+}
+
 // The files that are entirely covered, and the tombstones that cover nothing in the remaining files.
 struct ErasedFiles {
     std::vector<std::uint64_t> files{};
@@ -37,9 +48,7 @@ ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) {
     ErasedFiles found;
     std::vector<bool> needed(erased.elements().size());
     for (const TableFile& file : version.files()) {
-        bool all = false;
-        for (const RangeTombstone& one : erased.elements()) all = all || covers_all_of(one, file);
-        if (all)
+        if (covers_all_of(erased, file))
             found.files.push_back(file.number);
         else
             for (std::size_t at = 0; at < needed.size(); ++at)

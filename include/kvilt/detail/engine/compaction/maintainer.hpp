@@ -81,6 +81,12 @@ public:
         return {};
     }
 
+    // Deletes erased SSTables even while flushes leave no time for compact_slice(). They may be the inputs of a running
+    // compaction, which then deletes them when it ends.
+    Result<void> drop_files_between_flushes() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        return job_ ? Result<void>() : drop_erased_files();
+    }
+
     // Advances the current compaction by about `bytes`, picking a new one if none is running. Returns false if no
     // compaction is needed. Between slices, the caller flushes any newly frozen memtables.
     Result<bool> compact_slice(std::size_t bytes, bool everything = false) KVILT_REQUIRES(maintainer_lock)

@@ -412,6 +412,7 @@ private:
             space_excess_percent_.store(static_cast<std::size_t>(100 * excess), std::memory_order_relaxed);
             if (maintainer_.flush_due()) {
                 KVILT_TRY_ASSIGN(flushed, maintainer_.flush_slice(bytes));
+                if (flushed) KVILT_TRY(maintainer_.drop_files_between_flushes());
                 // Without a worker, a small memtable may fill up again before every slice, which would starve
                 // compaction.
                 constexpr std::uint64_t debt_max = 8;
