@@ -1,8 +1,9 @@
-// Compares the CPU time and peak disk use of bulk changes to a table with SQLite's, if SQLite is installed.
+// Compares the time and peak disk use of bulk changes to a table with SQLite's, if SQLite is installed.
 //
 //     bench_upgrade [rows] [directory]
 //
-// CPU time includes background threads and closing the store. Both stores start compacted and use default options.
+// CPU time includes background threads, and closing and reopening the store. Both stores start compacted and use
+// default options.
 #include <kvilt/database.hpp>
 #include <kvilt/table.hpp>
 
@@ -38,6 +39,7 @@ void measure(const char* name, const std::string& directory, const std::function
     const double before = megabytes_in(directory);
     double peak = before;
     const std::clock_t began = std::clock();
+    const auto began_at = std::chrono::steady_clock::now();
     {
         const std::jthread watcher([&](const std::stop_token& stop) {
             for (; !stop.stop_requested(); std::this_thread::sleep_for(std::chrono::milliseconds(25)))
@@ -45,7 +47,8 @@ void measure(const char* name, const std::string& directory, const std::function
         });
         work();
     }
-    std::printf("%-28s %6.2f s CPU, %5.0f MB before, %5.0f MB at the peak\n", name,
+    std::printf("%-28s %6.2f s, %6.2f s CPU, %5.0f MB before, %5.0f MB at the peak\n", name,
+                std::chrono::duration<double>(std::chrono::steady_clock::now() - began_at).count(),
                 static_cast<double>(std::clock() - began) / CLOCKS_PER_SEC, before, peak);
 }
 
@@ -53,8 +56,11 @@ void run_kvilt(const std::string& directory, int rows) {
     const auto step = [&](const char* name, const std::function<void(kvilt::Database&)>& work) {
         kvilt::Database::open(directory).value().compact().value();
         measure(name, directory, [&] {
-            auto db = kvilt::Database::open(directory).value();
-            work(db);
+            {
+                auto db = kvilt::Database::open(directory).value();
+                work(db);
+            }
+            kvilt::Database::open(directory).value(); // runs any compaction that the work has made overdue
         });
     };
     const auto change = kvilt::migration<1>([](User user) { return user.note += '!', user; });

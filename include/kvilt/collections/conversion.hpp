@@ -158,10 +158,12 @@ Conversion conversion_by(Function function) {
         static_assert(number != 0 || ValueCodec<Old>::schema != ValueCodec<New>::schema,
                       "kvilt: the old and new value types have the same fields, so old rows could not be told from new "
                       "ones. Pass the function as kvilt::migration<1>(function).");
-        auto convert = [function = std::move(function)](Bytes stored, void* transaction) -> Result<std::string> {
+        auto convert = [function = std::move(function)](Bytes stored, std::string& result,
+                                                        void* transaction) -> Result<void> {
             KVILT_TRY_ASSIGN(decoded, ValueCodec<Old>::decode(stored));
             KVILT_TRY_ASSIGN(value, Result<New>(collections::call_with<Second>(function, decoded, transaction)));
-            return std::string(Bytes(ValueBytes<New>(value)));
+            ValueCodec<New>::append(result, value);
+            return {};
         };
         return {number,
                 typed::describe_value_type<Old>(),

@@ -25,6 +25,7 @@
 namespace kvilt::collections {
 
 template std::vector<IndexEntry> only_entry<>(IndexEntry&&);
+template IndexEntry& restart_only_entry<>(std::vector<IndexEntry>&, Bytes);
 template void sort_entries<>(std::vector<IndexEntry>&);
 template struct EntryChanges<>;
 

@@ -42,6 +42,10 @@ struct IndexEntry {
 template <class = void>
 std::vector<IndexEntry> only_entry(IndexEntry&& entry);
 
+// Resets a list of at most one entry to a single entry whose key is `prefix`, and returns that entry.
+template <class = void>
+IndexEntry& restart_only_entry(std::vector<IndexEntry>& entries, Bytes prefix);
+
 // Sorts one row's entries by key and removes duplicates.
 template <class = void>
 void sort_entries(std::vector<IndexEntry>& entries);

@@ -4,6 +4,7 @@
 #include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
+#include <kvilt/detail/core/assert.hpp>
 
 #include <algorithm>
 
@@ -14,6 +15,17 @@ std::vector<IndexEntry> only_entry(IndexEntry&& entry) {
     std::vector<IndexEntry> entries;
     entries.push_back(std::move(entry));
     return entries;
+}
+
+template <class>
+IndexEntry& restart_only_entry(std::vector<IndexEntry>& entries, Bytes prefix) {
+    KVILT_ASSERT(entries.size() <= 1);
+    if (entries.empty()) entries.push_back({});
+    IndexEntry& entry = entries.front();
+    entry.key.clear();
+    entry.key.append(prefix);
+    entry.value.clear();
+    return entry;
 }
 
 template <class>

@@ -139,7 +139,7 @@ public:
     static Result<void> entries_of_encoded(Bytes encoded, Bytes row_key, const std::string* prefixes,
                                            std::vector<IndexEntry>* entries) {
         KVILT_TRY_ASSIGN(row, decode_value<Row>(encoded));
-        ((*entries++ = Indexes::entries_of(row, *prefixes++, row_key)), ...);
+        (Indexes::assign_entries(*entries++, row, *prefixes++, row_key), ...);
         return {};
     }
 

@@ -18,8 +18,9 @@ struct Conversion {
     std::uint32_t number = 0; // the migration number, or 0 for an unnumbered conversion
     typed::SchemaWithDefaults from{};
     typed::SchemaWithDefaults to{};
-    // Input and output are encoded by ValueCodec. `transaction` points to a Transaction if the function takes one.
-    std::function<Result<std::string>(Bytes value, void* transaction)> convert{};
+    // Appends the converted `value` to `result`. Both are encoded by ValueCodec. `transaction` points to a Transaction
+    // if the function takes one.
+    std::function<Result<void>(Bytes value, std::string& result, void* transaction)> convert{};
     bool takes_transaction = false;
     std::uint32_t tag = 0;           // the schema hash that `convert` expects
     bool keeps_type = false;         // the function takes and returns the same C++ type

@@ -62,7 +62,10 @@ inline void derive_edited_types(Declaration& program) {
             continue;
         }
         migration.from = migration.to = *next;
-        migration.convert = [](Bytes row, void*) -> Result<std::string> { return std::string(row); };
+        migration.convert = [](Bytes row, std::string& result, void*) {
+            result.append(row);
+            return Result<void>();
+        };
         for (std::size_t position = migration.edits.size(); position-- > 0;) {
             const SchemaEdit& edit = migration.edits[position];
             rename_in(migration.from.text, edit.from, last_component(edit.from) + Conversion::reused_name_mark);

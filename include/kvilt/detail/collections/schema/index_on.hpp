@@ -103,6 +103,15 @@ struct IndexOn {
             return only_entry(entry_of(row, prefix, row_key));
     }
 
+    // Like entries_of(), but reuses the memory of the previous row's entries.
+    template <class Row>
+    static void assign_entries(std::vector<IndexEntry>& to, const Row& row, const std::string& prefix, Bytes row_key) {
+        if constexpr (multi_valued)
+            to = entries_of(row, prefix, row_key);
+        else
+            complete_entry(restart_only_entry(to, prefix), row_key, IndexedField<members>::of(row)...);
+    }
+
     // Appends the key of the row that an entry points to, without the table prefix. Returns false for a corrupt entry.
     static bool append_row_key(std::string& to, Bytes key, Bytes value) {
         if constexpr (is_unique) {
@@ -119,10 +128,15 @@ private:
     template <class... Parts>
     static IndexEntry entry_from(const std::string& prefix, Bytes row_key, const Parts&... parts) {
         IndexEntry entry{prefix};
+        complete_entry(entry, row_key, parts...);
+        return entry;
+    }
+
+    template <class... Parts>
+    [[gnu::always_inline]] static void complete_entry(IndexEntry& entry, Bytes row_key, const Parts&... parts) {
         std::size_t placed = 0;
         ((typed::append_key_part(entry.key, parts), placed = placed == 0 ? entry.key.size() : placed), ...);
         entry.finish(row_key, placed, is_unique, (collections::is_empty(parts) || ...));
-        return entry;
     }
 
     template <class... Values>

@@ -231,6 +231,17 @@ inline const Field* find_field(const std::vector<Field>& fields, std::string_vie
     return nullptr;
 }
 
+// Returns one field of a valid encoded struct, if it has that field. Unlike split_fields(), it does not allocate.
+inline std::optional<Field> extract_field(const Field& whole, std::string_view name) {
+    coding::Reader from(whole.value);
+    for (const typed::SchemaPart& part : whole.part->type->parts) {
+        const Bytes rest = from.rest();
+        if (!ValueWalker(from).walk(part)) break;
+        if (part.name == name) return Field{&part, rest.substr(0, rest.size() - from.rest().size())};
+    }
+    return std::nullopt;
+}
+
 // Merges a newly written value with any stored fields that the program does not know about.
 class FieldMerger {
 public:

@@ -86,11 +86,11 @@ public:
     // Errc::invalid_argument if a function changed the primary key.
     Result<std::string> upgrade(Bytes stored, void* transaction = nullptr) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
+        std::string value;
+        value.reserve(2 * stored.size()); // enough for most rows
         std::string converted;
         Bytes body = found.row.body;
-        for (const Route* route = found.route;;) {
-            std::string value;
-            value.reserve(2 * stored.size()); // enough for most rows
+        for (const Route* route = found.route;; value.clear()) {
             coding::append(value, route->target_tag);
             if (route == &*known_[own_].route) return std::move(value.append(body));
             if (!route->translation.run(body, value)) return untranslatable(*route, body);
@@ -104,8 +104,9 @@ public:
                                    ": the row predates a migration that takes a transaction and cannot run "
                                    "again: take a new snapshot, or copy the collection again; after a salvage, pass "
                                    "that migration as a function without the transaction parameter");
-            KVILT_TRY_ASSIGN(result, route->conversion->convert(value, transaction));
-            converted = std::move(result);
+            converted.clear();
+            converted.reserve(value.capacity());
+            KVILT_TRY(route->conversion->convert(value, converted, transaction));
             body = Bytes(converted).substr(tag_bytes);
             route = &onward_[static_cast<std::size_t>(route->conversion - program_->conversions.data())];
         }
@@ -200,12 +201,10 @@ private:
     // Fails if a conversion has changed a key field. The converted row stays under its old key, so it could then no
     // longer be found or updated.
     Result<void> check_key_stays(const Located& stored, Bytes converted) const {
-        KVILT_TRY_ASSIGN(before, split_fields({&stored.route->source.root(), stored.row.body}));
-        KVILT_TRY_ASSIGN(after, split_fields({&known_[own_].route->source.root(), converted}));
         for (const typed::SchemaPart& member : key_->root().type->parts) {
-            const Field* const old = find_field(before, member.name);
-            const Field* const now = find_field(after, member.name);
-            if (old != nullptr && now != nullptr && old->part->text == now->part->text && old->value != now->value)
+            const auto old = extract_field({&stored.route->source.root(), stored.row.body}, member.name);
+            const auto now = extract_field({&known_[own_].route->source.root(), converted}, member.name);
+            if (old && now && old->value != now->value && old->part->text == now->part->text)
                 return failure(Errc::invalid_argument, "convert row",
                                entry_.name + ": the conversion function changed the primary key field `" +
                                    std::string(member.name) +
