@@ -8,6 +8,7 @@
 #include <kvilt/detail/collections/map_rows.hpp>
 #include <kvilt/detail/collections/page_token.ipp>
 #include <kvilt/detail/collections/row_changes.ipp>
+#include <kvilt/detail/collections/row_errors.ipp>
 #include <kvilt/detail/collections/schema/catalogue.ipp>
 #include <kvilt/detail/collections/schema/catalogue_copy.ipp>
 #include <kvilt/detail/collections/schema/catalogue_entry.ipp>
@@ -20,7 +21,6 @@
 #include <kvilt/detail/collections/schema/rename_and_drop.ipp>
 #include <kvilt/detail/collections/schema/rewrite_rows.ipp>
 #include <kvilt/detail/collections/schema/upgrade.ipp>
-#include <kvilt/detail/collections/unique_violation.ipp>
 
 namespace kvilt::collections {
 

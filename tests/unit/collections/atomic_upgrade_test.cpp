@@ -239,6 +239,20 @@ TEST_CASE("handles that were opened before an interrupted upgrade could be clean
     CHECK(unmoved > 0);
 }
 
+TEST_CASE("a failed migration names the collection and the row") {
+    MemoryWorld world;
+    auto db = open_in<Database>(world);
+    fill(db);
+    const auto refusal = failure(Errc::invalid_argument, "migrate", "too large");
+    CHECK(new_version(db, {[&](Transaction<>&) { return Result<void>(refusal); }}).error().subject ==
+          "a row (id 5) of users: too large");
+    const auto limit = migration<1>([&](int units) { return units < 3 ? Result<int>(units) : refusal; });
+    CHECK(Numbers::open(db, "balances", limit).error().subject == "a row (key 3) of balances: too large");
+    Map<std::string, int>::open(db, "stock").value().put("pears", 9).value();
+    CHECK(Map<std::string, int>::open(db, "stock", limit).error().subject ==
+          "a row (key \"pears\") of stock: too large");
+}
+
 TEST_CASE("threads that start the same upgrade apply it once") {
     MemoryWorld world;
     auto db = open_in<Database>(world);

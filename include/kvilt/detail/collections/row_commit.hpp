@@ -7,7 +7,7 @@
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
-#include <kvilt/detail/collections/unique_violation.hpp>
+#include <kvilt/detail/collections/row_errors.hpp>
 #include <kvilt/detail/core/assert.hpp>
 
 #include <optional>

@@ -5,9 +5,9 @@
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
+#include <kvilt/detail/collections/row_errors.hpp>
 #include <kvilt/detail/collections/schema/open.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
-#include <kvilt/detail/collections/unique_violation.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
 
@@ -188,7 +188,9 @@ private:
 
     Result<void> stage(const Declaration& program, void* transaction) {
         const auto stage_row = [&](Bytes key, const Cell& stored, std::optional<Bytes>) -> Result<void> {
-            KVILT_TRY_ASSIGN(row, migrate_row(backend_.identity(), table_, program, stored.value, transaction));
+            auto migrated = migrate_row(backend_.identity(), table_, program, stored.value, transaction);
+            if (!migrated) return failed_conversion(table_.entry, key, std::move(migrated).error());
+            std::string& row = *migrated;
             if (!pending_.empty()) KVILT_TRY(entries_of_(row, key, prefixes_.data(), entries_.data()));
             for (PendingIndex& one : pending_)
                 for (const IndexEntry& entry : entries_[one.position]) add_to_digest(one, entry);

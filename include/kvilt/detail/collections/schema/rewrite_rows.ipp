@@ -61,7 +61,9 @@ private:
         if (!present) return true;
         KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
         const Bytes row_key = Bytes(key).substr(rows_.size());
-        KVILT_TRY_ASSIGN(row, migrate_row(backend_.identity(), table_, program, commit.stored(), nullptr));
+        auto migrated = migrate_row(backend_.identity(), table_, program, commit.stored(), nullptr);
+        if (!migrated) return failed_conversion(table_.entry, row_key, std::move(migrated).error());
+        std::string& row = *migrated;
         KVILT_TRY_ASSIGN(after, entries_of(row, row_key));
         Entries before(after.size());
         const std::string staged_key = staging_ + std::string(row_key);

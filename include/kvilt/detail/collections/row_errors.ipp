@@ -1,9 +1,9 @@
-// Formats a row's key for a unique index violation.
+// Formats a row's key for an error message.
 #pragma once
 
 #include <kvilt/detail/codec/key_parts.hpp>
 #include <kvilt/detail/codec/schema_tree.hpp>
-#include <kvilt/detail/collections/unique_violation.hpp>
+#include <kvilt/detail/collections/row_errors.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
 #include <algorithm>
@@ -33,24 +33,37 @@ inline bool append_key_text(std::string& to, coding::Reader& from, const typed::
     return from.ok();
 }
 
+// Returns text such as ` (customer "bob", id 7)`, or nothing if the key cannot be printed.
+inline std::string key_text(const CatalogueEntry& collection, Bytes row) {
+    std::string terminated; // a map stores a string key as it is
+    if (collection.key == "string") typed::append_escaped(terminated, row);
+    coding::Reader from(terminated.empty() ? row : Bytes(terminated));
+    const auto shape =
+        typed::SchemaTree::parse(collection.kind == "map" ? "{key:" + collection.key + ",}" : collection.key);
+    if (!shape) return {};
+    std::string text;
+    for (const typed::SchemaPart& member : shape->root().type->parts) {
+        text.append(text.empty() ? " (" : ", ").append(member.name).append(" ");
+        if (!append_key_text(text, from, *member.type)) return {};
+    }
+    return text + ')';
+}
+
+KVILT_DECL std::unexpected<Error> failed_conversion(const CatalogueEntry& collection, Bytes row, Error error) {
+    error.subject = "a row" + key_text(collection, row) + " of " + collection.name +
+                    (error.subject.empty() ? "" : ": ") + error.subject;
+    return std::unexpected(std::move(error));
+}
+
 KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table, const CatalogueIndex& index,
                                                    Bytes row) {
     std::string members;
     if (const auto shape = typed::SchemaTree::parse(index.members))
         for (const typed::SchemaPart& member : shape->root().type->parts)
             members.append(members.empty() ? "" : ", ").append(IndexedName(member.name).field);
-
-    std::string key;
-    bool has_text = true;
-    coding::Reader from(row);
-    if (const auto shape = typed::SchemaTree::parse(table.key))
-        for (const typed::SchemaPart& member : shape->root().type->parts) {
-            key.append(key.empty() ? "" : ", ").append(member.name).append(" ");
-            has_text = has_text && append_key_text(key, from, *member.type);
-        }
     return failure(Errc::exists, "write row",
-                   "table " + table.name + ": another row" + (has_text ? " (" + key + ")" : "") + " has the same " +
-                       members + ", which has a unique index");
+                   "table " + table.name + ": another row" + key_text(table, row) + " has the same " + members +
+                       ", which has a unique index");
 }
 
 } // namespace kvilt::collections

@@ -1,4 +1,4 @@
-// Builds the error for a unique index violation, naming the conflicting row.
+// Builds errors that name the row which caused them.
 #pragma once
 
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
@@ -9,8 +9,12 @@ namespace kvilt::collections {
 [[gnu::cold]] KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table,
                                                                  const CatalogueIndex& index, Bytes row);
 
+// Adds the collection's name and the key `row`, which excludes the collection's prefix, to the error of a conversion.
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> failed_conversion(const CatalogueEntry& collection, Bytes row,
+                                                                  Error error);
+
 } // namespace kvilt::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/detail/collections/unique_violation.ipp>
+#include <kvilt/detail/collections/row_errors.ipp>
 #endif
