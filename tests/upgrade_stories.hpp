@@ -133,6 +133,8 @@ Fields overlay(Row row, Fields fields) {
 }
 
 inline const auto with_title = kvilt::migration<2>(kvilt::renamed("name", "title"), kvilt::renumbered());
+inline const auto no_badge = kvilt::dropped_index({"badge"});
+inline const auto no_title = kvilt::dropped_index({"title"});
 
 using Model = std::map<int, Fields>;
 enum class Write { put, update, transaction, erase, clear };
@@ -326,10 +328,13 @@ private:
             case 3:
                 return open_as<Third>(start);
             case 4:
-                return open_as<Third>(start, to_cents);
+                return open_as<Third, 1>(start, to_cents, no_badge);
             default:
-                if (step_ % 2 == 0) return open_as<NumberedUsers<Version4, ByBracket<1>>>(start, to_cents, with_title);
-                return open_as<Users<Version4, Index<&Version4::title>, ByBracket<2>>>(start, to_cents, with_title);
+                if (step_ % 2 == 0)
+                    return open_as<NumberedUsers<Version4, ByBracket<1>>, 2>(start, to_cents, with_title, no_badge,
+                                                                             no_title);
+                return open_as<Users<Version4, Index<&Version4::title>, ByBracket<2>>, 2>(start, no_badge, to_cents,
+                                                                                          no_title, with_title);
             }
         };
         Result<Program> program = open_table();
@@ -337,7 +342,7 @@ private:
         return program;
     }
 
-    template <class Table, class... Migrations>
+    template <class Table, std::size_t migration = 0, class... Migrations>
     Result<Program> open_as(const Start& start, const Migrations&... migrations) {
         auto& in = store(start.slot);
         if (!has_maps_ || bug_ == Bug::publishes_one_by_one) {
@@ -345,8 +350,7 @@ private:
             if (!has_maps_) return program_of(start.version, in, std::move(table));
         }
         if constexpr (World::processes == 1) {
-            KVILT_TRY_ASSIGN(all,
-                             upgrade_with_maps<sizeof...(Migrations)>(start, Table::declare("users", migrations...)));
+            KVILT_TRY_ASSIGN(all, upgrade_with_maps<migration>(start, Table::declare("users", migrations...)));
             Program program = program_of(start.version, in, std::move(std::get<0>(all)));
             add_prices(program, std::get<1>(all));
             return program;
@@ -392,7 +396,7 @@ private:
         log_ += "careless ";
         const auto to_cents = kvilt::migration<1>([](Version3 row) { return row.cents *= 100, row; });
         const auto half = kvilt::migration<2>(with_title.function[below(2)]);
-        const auto table = Users<Version4>::open(store(slot), "users", to_cents, half);
+        const auto table = Users<Version4>::open(store(slot), "users", to_cents, half, no_badge, no_title);
         if (table || table.error() != Errc::incompatible) fail("an edit without its migration was not refused");
     }
 

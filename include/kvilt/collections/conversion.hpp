@@ -7,7 +7,6 @@
 #include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/upgrade.hpp>
 
-#include <array>
 #include <memory>
 #include <string>
 #include <type_traits>
@@ -192,10 +191,17 @@ void add_function(Declaration& program, const Function& function) {
     }
 }
 
+template <class Value, class S>
+void add_function(Declaration& program, const DroppedIndex& index) {
+    program.dropped_indexes.push_back(index.fields);
+}
+
 template <class... Functions>
 consteval bool are_in_order() {
-    constexpr std::array<std::uint32_t, sizeof...(Functions)> numbers{migration_number<Functions>...};
-    for (std::size_t n = 1; n < numbers.size(); ++n)
+    std::uint32_t numbers[sizeof...(Functions) + 1]{};
+    std::size_t count = 0;
+    ((numbers[count] = migration_number<Functions>, count += !std::is_same_v<Functions, DroppedIndex>), ...);
+    for (std::size_t n = 1; n < count; ++n)
         if (numbers[n] != (numbers[0] == 0 ? 0 : numbers[n - 1] + 1)) return false;
     return true;
 }

@@ -1,9 +1,10 @@
-// Edits to a stored type that a migration can carry out without a function.
+// Edits to a stored type or its indexes that need no migration function.
 // docs/guides/schema_migrations.md
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <initializer_list>
 #include <string>
 #include <string_view>
 
@@ -30,6 +31,25 @@ inline SchemaEdit dropped(std::string_view field) { return {std::string(field), 
 /// The migration fails with Errc::incompatible if a row has a removed enumerator of a renumbered enum, or a number that
 /// had no name, such as a combination of flags.
 inline SchemaEdit renumbered() { return {}; }
+
+/// An argument of Table::open() or Table::declare(). Create one with dropped_index().
+struct DroppedIndex {
+    std::string fields{}; ///< The names of the fields or computed keys, in quotes and separated by commas.
+};
+
+/// Makes Table::open() or upgrade() drop the index on these fields or computed keys, as Table::drop_index() would.
+///
+///     Users::open(db, "users", kvilt::dropped_index({"email"}))
+///
+/// The index is dropped in the same commit as the other schema changes, so a failed upgrade keeps it. This is not a
+/// migration: it rewrites no rows, may appear anywhere among the migrations, and does not prevent a rollback. It has
+/// no effect if there is no such index, if the table type declares it, or if the store is read-only or a replica.
+inline DroppedIndex dropped_index(std::initializer_list<std::string_view> fields) {
+    DroppedIndex index;
+    for (const std::string_view field : fields)
+        index.fields.append(index.fields.empty() ? "\"" : ", \"").append(field) += '"';
+    return index;
+}
 
 } // namespace kvilt
 

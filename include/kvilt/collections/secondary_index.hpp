@@ -37,7 +37,8 @@ struct UniqueIndex : collections::IndexOn<true, members...> {};
 ///     users.by<folded_name>("ann")
 ///
 /// The result is stored only in the index. If it is a vector or a set, the index is multi-valued. Programs that do not
-/// declare the index cannot compute its entries, so their writes to the table fail with Errc::incompatible.
+/// declare the index cannot compute its entries. In a local store, their first write disables it until it is declared
+/// again. If it is unique, their Table::open() fails with Errc::incompatible instead; see dropped_index().
 ///
 /// @tparam name Identifies the key in the store and in Table::drop_index(). Letters, digits and underscores only.
 /// @tparam version Change this number whenever the function's result changes for any row. Table::open() rebuilds an

@@ -94,17 +94,19 @@ public:
     ///
     /// Schema changes and the migrations in `functions` work as in Map::open(). A newly declared index is built before
     /// the call returns, and other processes can keep writing while it is built. An existing index that this type does
-    /// not declare is still maintained by every write until you call drop_index(). A migration rebuilds the declared
-    /// indexes whose entries it changes, and drops undeclared ones. An index whose computed key has a different version
-    /// is rebuilt, and so is an index that kvilt 0.13 or earlier built on a vector as a whole.
+    /// not declare is still maintained by every write until you call drop_index(), or pass dropped_index() among the
+    /// `functions`. A migration rebuilds the declared indexes whose entries it changes, and drops undeclared ones that
+    /// are not unique. An index whose computed key has a different version is rebuilt, and so is an index that kvilt
+    /// 0.13 or earlier built on a vector as a whole.
     ///
     /// If a migration fails, or the call returns one of the first five codes below, the table is left unchanged.
     ///
     /// @retval Errc::incompatible The name belongs to a map or to a table with a different primary key, some rows
-    ///     cannot be read as `Row`, or a newer program has migrated the table.
+    ///     cannot be read as `Row`, a newer program has migrated the table, or an undeclared unique index would block
+    ///     writes or be lost.
     /// @retval Errc::exists Existing rows violate a new unique index.
-    /// @retval Errc::locked An index must be built or a migration run, but this process has the table open with a
-    ///     different type or different indexes.
+    /// @retval Errc::locked An index must be built or dropped or a migration run, but this process has the table open
+    ///     with a different type or different indexes.
     /// @retval Errc::invalid_argument A migration changed a row's primary key, a key or index field is not one of the
     ///     row's stored fields, two indexes have the same computed key name and version, or the call was made
     ///     inside a transaction on `store`.

@@ -7,6 +7,7 @@
 #include <kvilt/collections/conversion.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
 
+#include <array>
 #include <string>
 #include <string_view>
 #include <tuple>

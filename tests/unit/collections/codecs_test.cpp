@@ -150,10 +150,10 @@ TEST_CASE("a collection does not open with another codec") {
 TEST_CASE("an index that another key codec built is not used") {
     InMemory store;
     Logins<Plain>::open(store, "logins").value().put({1, {"ann"}}).value();
-    auto logins = Logins<Descending<Plain>>::open(store, "logins").value(); // the same rows, but other index keys
+    using Reversed = Logins<Descending<Plain>>; // the same rows, but other index keys
+    CHECK(error_of(Reversed::open(store, "logins")) == Errc::incompatible);
+    auto logins = Reversed::open(store, "logins", dropped_index({"name"})).value();
     CHECK(logins.by<&Login<Descending<Plain>>::name>(Plain{"ann"}).count().value() == 1);
-    CHECK(error_of(logins.put({2, Plain{"bob"}})) == Errc::incompatible);
-    CHECK(logins.drop_index({"name"}).value());
     logins.put({2, Plain{"bob"}}).value();
     CHECK(logins.verify().value() == 2);
 }

@@ -252,10 +252,32 @@ TEST_CASE("a removed unique field is refused unless the program can only read") 
     {
         auto store = SharedTree::open("store", {.read_only = true}, world.environment()).value();
         CHECK(Keyed<Named>::open(store, "t"));
+        CHECK(Keyed<Named>::open(store, "t", dropped_index({"name", "cents"})));
     }
     auto store = SharedTree::open("store", {}, world.environment()).value();
     auto table = Keyed<Named>::open(store, "t", migration<1>(dropped("cents"))).value();
     for (const int id : {2, 3}) CHECK(table.put({id, "bob"}));
+}
+
+TEST_CASE("an upgrade removes a unique constraint only on request") {
+    InMemory store;
+    Keyed<Cents, UniqueIndex<&Cents::name, &Cents::cents>>::open(store, "t").value().put({1, "ann", 5}).value();
+    const auto rename = migration<1>(renamed("cents", "balance"));
+    CHECK(advises(Keyed<Balance>::open(store, "t", rename), R"(kvilt::dropped_index({"name", "balance"}))"));
+    const auto refuse = migration<1>([](const Cents&) -> Result<Cents> { return failure(Errc::io, "migrate"); });
+    CHECK(Keyed<Cents>::open(store, "t", dropped_index({"name", "cents"}), refuse).error() == Errc::io);
+    CHECK(Keyed<Cents>::open(store, "t").value().put({2, "ann", 5}).error() == Errc::exists);
+    SUBCASE("a declared index implies it") {
+        CHECK(Keyed<Balance, UniqueIndex<&Balance::balance>>::open(store, "t", rename));
+    }
+    SUBCASE("it is dropped") {
+        CHECK(Keyed<Balance>::open(store, "t", rename, dropped_index({"name", "balance"})).value().put({5, 2, "ann"}));
+    }
+    SUBCASE("its field is widened") {
+        using Narrow = Holder<std::int16_t>;
+        CHECK(Keyed<Narrow, UniqueIndex<&Narrow::value>>::open(store, "n"));
+        CHECK(advises(Keyed<Holder<int>>::open(store, "n"), R"(kvilt::dropped_index({"value"}))"));
+    }
 }
 
 TEST_CASE("a store of an earlier release records its enumerators at the first open that can write") {

@@ -241,11 +241,15 @@ TEST_CASE("a program that lacks the function of a computed index disables it unl
     CHECK(ByLength::open(store, "lengths")->verify().value() == 1);
 
     FirstFolded::open(store, "posts").value().put({.id = 1, .title = "Ann"}).value();
-    auto plain = Posts<>::open(store, "posts").value();
+    const auto refused = Posts<>::open(store, "posts");
+    REQUIRE(error_of(refused) == Errc::incompatible);
+    CHECK(refused.error().subject.contains(R"(kvilt::dropped_index({"folded"}))"));
+    {
+        const auto user = FirstFolded::open(store, "posts", dropped_index({"folded"})).value(); // declared, so it stays
+        CHECK(error_of(Posts<>::open(store, "posts", dropped_index({"folded"}))) == Errc::locked);
+    }
+    auto plain = Posts<>::open(store, "posts", dropped_index({"folded"})).value();
     CHECK(plain.get(1).value()->title == "Ann");
-    CHECK(error_of(plain.put({2})) == Errc::incompatible);
-    CHECK(error_of(plain.erase(1)) == Errc::incompatible);
-    CHECK(plain.drop_index({"folded"}).value());
     CHECK(plain.drop_index({"length"}).value());
     CHECK(plain.put({2}).has_value());
 }

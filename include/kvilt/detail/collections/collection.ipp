@@ -46,9 +46,7 @@ inline void disable_outgrown_indexes(CatalogueEntry& entry, const Declaration& p
     if (entry.indexes.empty()) return;
     const auto row = typed::SchemaTree::parse(program.type.text);
     for (CatalogueIndex& index : entry.indexes) {
-        const auto is_like = [&](const CatalogueIndex& own) { return own.is_like(index); };
-        if (index.state != IndexState::readable || std::any_of(program.indexes.begin(), program.indexes.end(), is_like))
-            continue;
+        if (index.state != IndexState::readable || program.declares(index)) continue;
         const auto members = typed::SchemaTree::parse(index.members);
         if (!row || !members) continue;
         for (const typed::SchemaPart& member : members->root().type->parts)
@@ -244,10 +242,8 @@ KVILT_DECL Result<const Definition*> Collection::writable() const {
 }
 
 KVILT_DECL bool Collection::may_disable(const CatalogueIndex& index) const {
-    for (const CatalogueIndex& own : indexes_)
-        if (own.is_like(index)) return false;
     return !program_->is_shared && program_->maintains_indexes && !index.unique &&
-           index.state == IndexState::readable && (index.members.contains('@') || index.members.contains("user("));
+           index.state == IndexState::readable && program_->lacks_code_for(index);
 }
 
 // In a local store, an upgrade with another signature cannot be running while this handle exists.

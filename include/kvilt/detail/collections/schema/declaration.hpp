@@ -54,8 +54,9 @@ struct Declaration {
     std::uint32_t migration = 0;         // the highest migration number
     std::vector<Conversion> conversions;
     std::vector<KeyEnums> key_enums;
-    bool maintains_indexes = false; // the store can commit a row together with index entries
-    bool is_shared = false;         // other processes may change the catalogue
+    std::vector<std::string> dropped_indexes; // see DroppedIndex::fields
+    bool maintains_indexes = false;           // the store can commit a row together with index entries
+    bool is_shared = false;                   // other processes may change the catalogue
     // Set only if the program declares unnumbered conversions (see conversion.hpp), so that other programs do not link
     // the code that handles them.
     Result<void> (*assign_stages)(CatalogueEntry&, const Declaration&) = nullptr;
@@ -65,8 +66,13 @@ struct Declaration {
     // Returns a string that is identical for programs that write the same rows and index entries.
     KVILT_DECL std::string signature() const;
 
-    // Whether the edits after migration `applied` erase the field at `path`, whatever it has been renamed to by then.
-    KVILT_DECL bool drops(std::string path, std::uint32_t applied) const;
+    // Returns the path of a field after the edits that follow migration `applied`. It is empty if they erase the field.
+    KVILT_DECL std::string edited_path(std::string path, std::uint32_t applied) const;
+    bool drops(const std::string& path, std::uint32_t applied) const { return edited_path(path, applied).empty(); }
+
+    KVILT_DECL bool declares(const CatalogueIndex& index) const;
+    // Whether computing the entries of `index` takes a function or codec that only another program has.
+    KVILT_DECL bool lacks_code_for(const CatalogueIndex& index) const;
 };
 
 // Strings and values with a user-defined codec are stored without a tag.

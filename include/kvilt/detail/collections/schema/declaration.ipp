@@ -27,15 +27,26 @@ KVILT_DECL std::string Declaration::signature() const {
     return text;
 }
 
-KVILT_DECL bool Declaration::drops(std::string path, std::uint32_t applied) const {
+KVILT_DECL std::string Declaration::edited_path(std::string path, std::uint32_t applied) const {
     for (const Conversion& conversion : conversions) {
         for (const SchemaEdit& edit : conversion.edits) {
             if (conversion.number <= applied || !(path + '.').starts_with(edit.from + '.')) continue;
-            if (edit.to.empty()) return true;
+            if (edit.to.empty()) return {};
             path = edit.to + path.substr(edit.from.size());
         }
     }
+    return path;
+}
+
+KVILT_DECL bool Declaration::declares(const CatalogueIndex& index) const {
+    for (const CatalogueIndex& own : indexes)
+        if (own.is_like(index)) return true;
     return false;
+}
+
+KVILT_DECL bool Declaration::lacks_code_for(const CatalogueIndex& index) const {
+    return !declares(index) &&
+           (index.members.contains('@') || index.members.contains("user(") || !is_tagged(type.text));
 }
 
 KVILT_DECL bool is_tagged(std::string_view shape) noexcept { return shape != "string" && !shape.starts_with("user("); }

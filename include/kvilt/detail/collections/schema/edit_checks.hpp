@@ -17,10 +17,18 @@ KVILT_DECL void complete_migrations(Declaration& program);
 [[gnu::cold]] KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
                                                   const Declaration& program);
 
-// Fails with Errc::incompatible if the program's new rows would collide in a unique index on a field that it lacks.
-// Succeeds if the store takes no writes anyway.
-[[gnu::cold]] KVILT_DECL Result<void> check_unique_fields(const Catalogue& catalogue, const CatalogueEntry& declared,
-                                                          const Declaration& program);
+// Whether the declared index `own` takes the place of `stored`. That is the case if `stored` has another version of the
+// same computed key, or if it indexes as a whole (as kvilt 0.13 did) the vector whose elements `own` indexes.
+KVILT_DECL bool replaces(const CatalogueIndex& own, const CatalogueIndex& stored);
+
+// Removes the indexes that the program names with dropped_index() from `declared`. Returns whether there were any.
+KVILT_DECL bool discard_dropped_indexes(const CatalogueEntry& stored, CatalogueEntry& declared,
+                                        const Declaration& program);
+
+// Fails with Errc::incompatible if a unique index that the program does not declare would block its writes, or would
+// no longer be enforced.
+[[gnu::cold]] KVILT_DECL Result<void> check_unique_indexes(const CatalogueEntry& stored, const CatalogueEntry& declared,
+                                                           const Declaration& program);
 
 // Adds the missing notes to an entry that needs no other change, if the store accepts the write. Returns false if the
 // entry has changed since it was read.

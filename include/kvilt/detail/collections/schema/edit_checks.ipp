@@ -373,7 +373,60 @@ KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const Catalogu
     return {};
 }
 
-// ---- unique indexes
+// ---- indexes that the program does not declare
+
+KVILT_DECL bool replaces(const CatalogueIndex& own, const CatalogueIndex& stored) {
+    const auto newer = typed::SchemaTree::parse(own.members);
+    const auto older = typed::SchemaTree::parse(stored.members);
+    if (!newer || !older || newer->root().type->parts.size() != older->root().type->parts.size()) return false;
+    bool found = false;
+    for (std::size_t n = 0; n < newer->root().type->parts.size(); ++n) {
+        const IndexedName now(newer->root().type->parts[n].name);
+        const IndexedName then(older->root().type->parts[n].name);
+        if (now.field != then.field || now.is_computed != then.is_computed) return false;
+        found |= now.is_computed || (now.is_multi_valued && !then.is_multi_valued && own.unique == stored.unique);
+    }
+    return found;
+}
+
+// The fields and computed keys of an index, as they are called after the edits that follow migration `applied`.
+struct IndexNames {
+    IndexNames(const CatalogueIndex& index, const Declaration& program, std::uint32_t applied) {
+        const auto members = typed::SchemaTree::parse(index.members);
+        if (!members) return;
+        const std::set<std::string> fields = field_paths(program.type.text);
+        for (const typed::SchemaPart& member : members->root().type->parts) {
+            const IndexedName stored(member.name);
+            std::string name(stored.field);
+            if (!stored.is_computed) name = program.edited_path(name, applied);
+            has_lost_field |= !stored.is_computed && !fields.contains('.' + name);
+            list.append(list.empty() ? "" : ", ") += quoted.emplace_back(dropped_index({name}).fields);
+        }
+    }
+
+    std::vector<std::string> quoted;
+    std::string list; // like DroppedIndex::fields
+    bool has_lost_field = false;
+};
+
+// A store may have skipped the version that renamed a field, so both the stored and the current names count.
+inline bool is_dropped(const CatalogueIndex& index, const Declaration& program, std::uint32_t applied) {
+    for (const std::string& list : program.dropped_indexes)
+        for (const std::uint32_t since : {applied, program.migration})
+            if (IndexNames(index, program, since).list == list) return !program.declares(index);
+    return false;
+}
+
+KVILT_DECL bool discard_dropped_indexes(const CatalogueEntry& stored, CatalogueEntry& declared,
+                                        const Declaration& program) {
+    const std::size_t before = declared.indexes.size();
+    for (std::size_t n = before; n-- > 0;) {
+        if (!is_dropped(declared.indexes[n], program, stored.stage().first)) continue;
+        declared.garbage.push_back(declared.indexes[n].number);
+        declared.indexes.erase(declared.indexes.begin() + static_cast<std::ptrdiff_t>(n));
+    }
+    return declared.indexes.size() != before;
+}
 
 // Whether a program with this type used the collection before any program had the field.
 inline bool predates(const CatalogueEntry& entry, const Declaration& program, const std::string& path) {
@@ -413,17 +466,40 @@ inline std::string colliding_field(const CatalogueEntry& entry, const CatalogueI
     return varies && is_rollback ? std::string() : missing;
 }
 
-KVILT_DECL Result<void> check_unique_fields(const Catalogue& catalogue, const CatalogueEntry& declared,
-                                            const Declaration& program) {
-    for (const CatalogueIndex& index : declared.indexes) {
-        if (!index.unique || index.state != IndexState::readable) continue;
-        const std::string field = colliding_field(declared, index, program);
-        if (field.empty() || catalogue.is_replica() == true || catalogue.is_read_only()) continue;
-        return refuse_edit("this program lacks the field `" + field +
-                           "`, so its new rows would collide in the unique index " + index.members +
-                           ": to erase the field and the index, " +
-                           next_migration(program, "kvilt::dropped(\"" + field + "\")") +
-                           "; to keep the field, first call drop_index() in a program that has it");
+// Returns why the program cannot ignore a unique index that it does not declare, or null if it can.
+inline const char* obstacle_of(const CatalogueIndex& index, const IndexNames& names, bool is_kept,
+                               const Declaration& program) {
+    bool is_implied = false; // by a unique index on some or all of the same fields
+    for (const CatalogueIndex& own : program.indexes) {
+        is_kept &= !replaces(own, index);
+        const IndexNames own_names(own, program, program.migration);
+        bool implies = own.unique;
+        for (const std::string& name : own_names.quoted) implies &= names.list.contains(name);
+        is_implied |= implies;
+    }
+    if (!is_kept) return is_implied || names.has_lost_field ? nullptr : "this upgrade would remove";
+    // A remote store has no read-only mode, so refusing the table there would lock out programs that only read.
+    const bool blocks_writes = program.maintains_indexes && !program.is_shared && program.lacks_code_for(index);
+    return blocks_writes ? "this program lacks the function or codec to maintain" : nullptr;
+}
+
+KVILT_DECL Result<void> check_unique_indexes(const CatalogueEntry& stored, const CatalogueEntry& declared,
+                                             const Declaration& program) {
+    for (const CatalogueIndex& index : stored.indexes) {
+        if (!index.unique || index.state != IndexState::readable || program.declares(index) ||
+            is_dropped(index, program, stored.stage().first))
+            continue;
+        const bool is_kept = declared.find_index(index) != nullptr;
+        const IndexNames names(index, program, stored.stage().first);
+        const std::string drop = "pass kvilt::dropped_index({" + names.list + "}) to open()";
+        if (const std::string field = is_kept ? colliding_field(declared, index, program) : ""; !field.empty())
+            return refuse_edit(
+                "this program lacks the field `" + field + "`, so its new rows would collide in the unique index " +
+                index.members + ": to erase the field and the index, " +
+                next_migration(program, "kvilt::dropped(\"" + field + "\")") + "; to keep the field, " + drop);
+        if (const char* const obstacle = obstacle_of(index, names, is_kept, program))
+            return refuse_edit(obstacle + (" the unique index " + index.members) +
+                               ": to keep the constraint, declare its kvilt::UniqueIndex; to give it up, " + drop);
     }
     return {};
 }

@@ -91,22 +91,6 @@ KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& 
     return {};
 }
 
-// Whether the declared index `own` takes the place of `stored`. That is the case if `stored` has another version of the
-// same computed key, or if it indexes as a whole (as kvilt 0.13 did) the vector whose elements `own` indexes.
-inline bool replaces(const CatalogueIndex& own, const CatalogueIndex& stored) {
-    const auto newer = typed::SchemaTree::parse(own.members);
-    const auto older = typed::SchemaTree::parse(stored.members);
-    if (!newer || !older || newer->root().type->parts.size() != older->root().type->parts.size()) return false;
-    bool found = false;
-    for (std::size_t n = 0; n < newer->root().type->parts.size(); ++n) {
-        const IndexedName now(newer->root().type->parts[n].name);
-        const IndexedName then(older->root().type->parts[n].name);
-        if (now.field != then.field || now.is_computed != then.is_computed) return false;
-        found |= now.is_computed || (now.is_multi_valued && !then.is_multi_valued && own.unique == stored.unique);
-    }
-    return found;
-}
-
 // Step 3 of an upgrade: see Upgrade.
 inline void publish_upgrade(CatalogueEntry& entry, const Declaration& program) {
     entry.upgrader.clear();
@@ -183,6 +167,7 @@ private:
     // before the program may write, Collection::writable() tries again.
     bool opens_despite(const Error& error) const noexcept {
         if (!exists() || !has_indexes_ || (error != Errc::full && error != Errc::read_only)) return false;
+        if (drops_indexes_ && error == Errc::full) return false;
         if (!migrates_ && target_.stage() == stored_.entry.stage()) return true;
         return error == Errc::read_only && !has_begun_ && !needs_transaction(); // rows are migrated as they are read
     }
@@ -236,7 +221,9 @@ private:
         if (!target) return named(target.error());
         auto history = SchemaHistory::open(*target, program_);
         if (!history) return named(history.error());
-        if (const auto unique = check_unique_fields(catalogue_, *target, *program_); !unique)
+        drops_indexes_ = discard_dropped_indexes(entry, *target, *program_);
+        if (const auto unique = check_unique_indexes(entry, *target, *program_);
+            !unique && catalogue_.is_replica() != true && !catalogue_.is_read_only())
             return named(unique.error());
         history_ = std::move(*history);
         return target;
@@ -347,6 +334,7 @@ private:
         for (Opener& one : all) {
             KVILT_TRY_ASSIGN(was_clean, one.clean_up(changes));
             if (!was_clean) return false;
+            if (one.drops_indexes_) KVILT_TRY(one.use(true));
         }
         for (Opener& one : all)
             if (!changes && !record_notes(one.catalogue_, one.stored_, *one.program_)) return false;
@@ -466,6 +454,7 @@ private:
     std::shared_ptr<const SchemaHistory> history_{};
     bool has_indexes_ = false;
     bool migrates_ = false;
+    bool drops_indexes_ = false;
     bool joins_ = false; // another process has begun the same upgrade
 
     std::unique_lock<detail::ReentrantMutex> lock_{};
