@@ -101,7 +101,7 @@ private:
 /// @retval Errc::invalid_argument `position` is malformed, or came from a store with a different number of shards.
 /// @retval Errc::read_only The log could not be synced because an earlier write failed.
 /// @retval Errc::io The log could not be read or synced.
-/// @retval Errc::full The disk filled up while the log was being synced.
+/// @retval Errc::full The disk filled up while the log was being synced, or has been full since the store was opened.
 /// @retval Errc::not_found The store's files were deleted while it was open.
 /// @retval Errc::closed The store is closed.
 template <class S>
@@ -131,7 +131,7 @@ template <class S>
 /// @retval Errc::read_only The log could not be synced because an earlier write failed.
 /// @retval Errc::corruption The store is damaged.
 /// @retval Errc::io A file operation failed.
-/// @retval Errc::full The disk filled up while the log was being synced.
+/// @retval Errc::full The disk filled up while the log was being synced, or has been full since the store was opened.
 /// @retval Errc::not_found The store's files were deleted while it was open.
 /// @retval Errc::closed The store is closed.
 template <class S, class Use>

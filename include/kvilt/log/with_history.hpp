@@ -58,12 +58,12 @@ public:
         return Base::finish_recovery(scan);
     }
 
-    // Starts a new Timeline. The engine calls this once recovery has restored the commits up to `recovered` and made
-    // them durable.
-    Result<void> begin_timeline(Sequence recovered) {
-        auto begun = history_.begin_timeline(recovered);
-        while (!begun && begun.error() == Errc::full && drop_history()) begun = history_.begin_timeline(recovered);
-        return begun;
+    // Starts a new Timeline. The engine saves it once the commits up to `recovered` are durable.
+    void begin_timeline(Sequence recovered) { history_.begin_timeline(recovered); }
+    Result<void> save_timeline() {
+        auto saved = history_.save_timeline();
+        while (!saved && saved.error() == Errc::full && drop_history()) saved = history_.save_timeline();
+        return saved;
     }
 
     // When the disk is full, history is dropped to make room for new writes.

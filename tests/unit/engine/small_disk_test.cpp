@@ -1,13 +1,14 @@
 // Runs stores with default options on small, real disks. See docs/guides/disk_space.md for the long runs.
+#include <kvilt/changes.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/map.hpp>
 
 #include <doctest/doctest.h>
 
 #include "../../from_environment.hpp"
+#include "../../overwrites.hpp"
 #include "../../small_disk.hpp"
 #include "../../stores.hpp"
-#include <cstring>
 #include <random>
 #include <string>
 #include <thread>
@@ -17,47 +18,15 @@ using namespace kvilt;
 
 namespace {
 
+using overwrites::error_of;
+using overwrites::key_of;
+using overwrites::overwrite;
 using test_stores::ArtLog;
 using test_stores::SharedExpiringLog;
-using test_stores::SharedTree;
+using test_stores::SharedFeedTree;
+using test_stores::SharedTree; // the README's durable store
 using test_stores::Tree;
 using TreeShards = test_stores::HashShards<SharedTree>;
-
-template <class T>
-std::string error_of(const Result<T>& result) {
-    return result ? "" : result.error().message();
-}
-
-std::string key_of(std::uint64_t number) { return std::to_string(1'000'000'000'000'000 + number); }
-
-// Fills 40 % of a disk with keys and values, overwrites them, and checks the last value of each key.
-template <class S>
-void overwrite(bool in_order) {
-    const std::size_t disk_bytes = from_environment("KVILT_DISK_MIB", 8) << 20;
-    const char* const type = std::getenv("KVILT_DISK_TYPE");
-    const SmallDisk disk(disk_bytes >> 20, type == nullptr ? "tmpfs" : type);
-    if (!disk) return;
-    auto store = S::open(disk.store()).value();
-    std::string value(from_environment("KVILT_VALUE_BYTES", 4000), 'v');
-    const std::size_t entries_per_disk = disk_bytes / (key_of(0).size() + value.size());
-    std::vector<std::uint64_t> last(entries_per_disk * from_environment("KVILT_LIVE_PERCENT", 40) / 100);
-    const std::uint64_t puts = last.size() + entries_per_disk * from_environment("KVILT_DISK_WRITES", 2);
-    std::mt19937_64 random(test_seed());
-    for (std::uint64_t put = 0; put < puts; ++put) {
-        const std::uint64_t key = (in_order ? put : put < last.size() ? put * 2'147'483'647 : random()) % last.size();
-        std::memcpy(value.data(), &put, sizeof put);
-        if (const auto done = store.put(key_of(key), value); !done)
-            FAIL("put ", put, " of ", puts, ": ", error_of(done));
-        last[key] = put;
-    }
-    CHECK(store.stats().runs < 100);
-    REQUIRE(error_of(store.close()) == "");
-    store = S::open(disk.store()).value();
-    for (std::uint64_t key = 0; key < last.size(); ++key) {
-        std::memcpy(value.data(), &last[key], sizeof last[key]);
-        if (store.get(key_of(key)).value() != value) FAIL("key ", key, " has the wrong value");
-    }
-}
 
 template <class Target>
 std::uint64_t put_until_full(Target& target) {
@@ -213,6 +182,35 @@ TEST_CASE_TEMPLATE("a store without a reserve opens on a full disk and resumes l
     REQUIRE(error_of(store.close()) == "");
     store = S::open(disk.store()).value();
     for (const char* key : {"old", "new"}) CHECK(store.get(key).value() == "value");
+}
+
+TEST_CASE("a store with history opens on a full disk without a reserve, and its subscribers keep their positions") {
+    for (const std::size_t free_bytes : {0U, 4096U, 8192U, 12'288U})
+        for (const bool writes_first : {false, true}) {
+            INFO(free_bytes, " ", writes_first);
+            const SmallDisk disk(4);
+            if (!disk) return;
+            auto store = SharedFeedTree::open(disk.store()).value();
+            std::string position = subscribe(store).value().position();
+            store.put("old", "value").value();
+            store.close().value();
+            REQUIRE(std::remove((disk.store() + "/ballast").c_str()) == 0);
+            disk.fill();
+            disk.leave(free_bytes);
+            store = SharedFeedTree::open(disk.store()).value();
+            CHECK(store.get("old").value() == "value");
+            if (free_bytes == 0) CHECK(subscribe(store, position).error() == Errc::full);
+            disk.unfill();
+            if (!writes_first) position = subscribe(store, position).value().position();
+            REQUIRE(error_of(store.put("new", "value")) == "");
+            position = subscribe(store, position).value().position(); // now in the new timeline
+            store.close().value();
+            store = SharedFeedTree::open(disk.store()).value();
+            auto feed = subscribe(store, position).value();
+            int commits = 0;
+            while (feed.next().value()) ++commits;
+            CHECK(commits == 2);
+        }
 }
 
 TEST_CASE_TEMPLATE("a full Btrfs disk fails writes without a signal, until there is room again", S, Database, ArtLog) {

@@ -39,7 +39,7 @@ Result<std::unique_ptr<State<P>>> open_in_memory(EngineOptions<P> options) {
 // 6. If the new manifest would be identical to the existing one, recovery keeps that manifest and syncs nothing. The
 //    first WAL sync or manifest edit makes up for this (see Manifest::sync_kept()).
 // 7. If the disk has no room for steps 4 and 5 even with the reserve, the store opens for reading. The first write that
-//    finds room completes those steps (see resume_after_full_disk()).
+//    finds room completes those steps (see resume_after_full_disk()). So does a subscription, which needs the timeline.
 template <class P>
     requires P::on_disk
 class Recovery {
@@ -222,10 +222,9 @@ private:
         }
     }
 
-    // Whether invariant 7 applies. A log with history must record a new timeline before anything reads it.
+    // Whether invariant 7 applies.
     bool may_defer() {
-        constexpr bool has_history = requires { state_->log->history(); };
-        return P::durable && !has_history && !state_->options.read_only && state_->options.reserve_users == nullptr &&
+        return P::durable && !state_->options.read_only && state_->options.reserve_users == nullptr &&
                disk().free_bytes().has_value();
     }
 
@@ -242,6 +241,7 @@ private:
         next.formats = state_->options.formats;
         // A log with history starts a new timeline on every open, so there is always something to write.
         constexpr bool has_history = requires { state_->log->history(); };
+        if constexpr (has_history) state_->log->begin_timeline(state_->published.load());
         scan_.recorded = !has_history && state_->published.load() != 0 && next.log.describes(scan_.segments);
         next.log = {};
         if constexpr (P::durable) {
@@ -266,12 +266,13 @@ private:
         }
         KVILT_TRY(written);
         if constexpr (has_history) {
-            auto begun = state_->log->begin_timeline(state_->published.load());
-            if (!begun && begun.error() == Errc::full && state_->reserved_space.bytes() != 0) {
+            auto saved = state_->log->save_timeline();
+            if (!saved && saved.error() == Errc::full && state_->reserved_space.bytes() != 0) {
                 state_->reserved_space.shrink(state_->reserved_space.bytes() / 2, disk());
-                begun = state_->log->begin_timeline(state_->published.load());
+                saved = state_->log->save_timeline();
             }
-            KVILT_TRY(begun);
+            if (!saved && saved.error() == Errc::full && may_defer()) return defer(std::move(next));
+            KVILT_TRY(saved);
         }
         if constexpr (P::durable) state_->log->remove_leftovers();
         if constexpr (P::tables) state_->tables->remove_leftovers();

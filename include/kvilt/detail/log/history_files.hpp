@@ -2,6 +2,7 @@
 // docs/formats/history.md
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
@@ -74,20 +75,32 @@ public:
         trim(bytes_max_);
     }
 
-    // Starts a new timeline and makes it durable.
-    Result<void> begin_timeline(Sequence recovered) {
+    // Starts a new timeline. Nothing may commit or subscribe until save_timeline() has succeeded.
+    void begin_timeline(Sequence recovered) {
         const kvilt::detail::MutexLock lock(mutex_);
         if (timelines_.size() >= timelines_max) timelines_.erase(timelines_.begin());
         timelines_.push_back({context_.environment.random->next(), recovered});
-        auto written = write_timelines(claimed_);
-        if (!written) timelines_.pop_back();
-        return written;
+        unsaved_ = true;
+    }
+
+    // Makes the current timeline durable, unless it already is.
+    Result<void> save_timeline() {
+        const kvilt::detail::MutexLock lock(mutex_);
+        if (unsaved_) KVILT_TRY(write_timelines(claimed_));
+        unsaved_ = false;
+        return {};
+    }
+
+    bool has_unsaved_timeline() const {
+        const kvilt::detail::MutexLock lock(mutex_);
+        return unsaved_;
     }
 
     // Durably records that the history has subscribers, after which a log without history refuses to write to the
     // store. Until then, no one has a position, so merely opening a store with history does not lock out its owner.
     Result<void> claim() {
         const kvilt::detail::MutexLock lock(mutex_);
+        KVILT_ASSERT(!unsaved_);
         if (claimed_ || context_.read_only) return {};
         KVILT_TRY(write_timelines(true));
         claimed_ = true;
@@ -253,6 +266,7 @@ private:
     const std::size_t bytes_max_;
     mutable Mutex mutex_{};
     bool claimed_ KVILT_GUARDED_BY(mutex_) = false;
+    bool unsaved_ KVILT_GUARDED_BY(mutex_) = false;
     std::vector<SealedSegment> kept_ KVILT_GUARDED_BY(mutex_){};
     std::vector<std::string> premature_ KVILT_GUARDED_BY(mutex_){};
     std::vector<Timeline> timelines_ KVILT_GUARDED_BY(mutex_){}; // oldest first

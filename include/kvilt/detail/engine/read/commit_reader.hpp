@@ -31,6 +31,10 @@ HistoryPosition current_position(Engine<P>& engine, LogPosition end, Sequence sn
 // Records that the engine's history has a subscriber.
 template <class Engine>
 Result<void> claim_history(Engine& engine) {
+    if (engine.state().log->history().has_unsaved_timeline()) { // the store was opened on a full disk
+        KVILT_TRY(engine.resume_if_disk_was_full());
+        KVILT_TRY(engine.state().health.check_writable());
+    }
     return engine.state().log->claim_history();
 }
 

@@ -21,6 +21,7 @@ template <class P>
         KVILT_TRY(manifest.rewrite(manifest.state()));
         if constexpr (P::tables) state.tables->remove_leftovers();
     }
+    if constexpr (requires { state.log->history(); }) KVILT_TRY(state.log->save_timeline());
     return writer.begin_segment();
 }
 
