@@ -31,6 +31,15 @@ Result<void> use(const Environment& environment, const std::string& directory, R
         if constexpr (S::template has<Capability::tables>) store.flush().value();
         if (role == Role::creator) store.put(key, "1").value();
         CHECK(store.get(key).value() == "1");
+        if (role == Role::visitor) store.put("visited", std::string(1000, 'v')).value(); // would be worth compressing
+    }
+    if constexpr (std::is_same_v<S, Database>) { // the type that has more features than the others
+        if (role == Role::visitor) {
+            Map<int, int>::open(store, "map").value().put(1, 1).value();
+            Map<int, int>::open(store, "map", migration<1>([](int old) { return old + 1; })).value();
+            drop_map(store, "map").value();
+            store.compare_and_set("logged", "1", "1").value();
+        }
     }
     if constexpr (!S::template has<Capability::replicated>)
         if (role == Role::visitor) store.compact().value();
@@ -74,6 +83,12 @@ TEST_CASE("another store type either leaves a store usable by its owner or is re
                 }
             }
     }
+}
+
+TEST_CASE("a store type without TTLs is told which policy it lacks") {
+    MemoryWorld world;
+    use_with_ttl(world.environment(), "store", Role::creator).value();
+    CHECK(open_as<presets::LevelDb>(world.environment(), "store").error().subject.contains("add conflict::Expiring"));
 }
 
 } // namespace other_type_tests

@@ -51,21 +51,29 @@ KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Format
         return "nothing";
     };
     std::string difference;
+    bool is_other_composition = false;
     const auto compare = [&](const std::string& slot) {
         const std::string was = format_in(stored, slot);
         const std::string is = format_in(wanted, slot);
         if (slot == node_format && (was == "nothing" || is == "nothing")) return;
         if ((slot == expiry_format || slot == range_tombstone_format) && was == "nothing")
             return; // these markers are added on first use
-        if (was != is) difference += "; " + slot + " is " + was + " on disk and " + is + " in this program";
+        if (was == is) return;
+        difference += "; " + slot + " is " + was + " on disk and " + is + " in this program";
+        if (slot == expiry_format && is == "nothing")
+            difference += ": a program has written TTLs, so add conflict::Expiring to this store type";
+        else if (slot == range_tombstone_format && is == "nothing")
+            difference += ": a program has erased a range, so use memtable::Art in this store type";
+        else
+            is_other_composition = true;
     };
     for (const auto& [slot, format] : stored) compare(slot);
     for (const auto& [slot, format] : wanted)
         if (format_in(stored, slot) == "nothing") compare(slot);
     if (difference.empty()) return {};
-    return failure(Errc::incompatible, "open store",
-                   disk.directory + difference +
-                       "; open it with the composition that wrote it, or copy() it into a new store");
+    if (is_other_composition)
+        difference += "; open it with the composition that wrote it, or copy() it into a new store";
+    return failure(Errc::incompatible, "open store", disk.directory + difference);
 }
 
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
