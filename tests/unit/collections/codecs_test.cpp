@@ -127,8 +127,8 @@ TEST_CASE("an indexed string can become case-insensitive without a migration") {
         CHECK(logins.by<&Login<CaseInsensitive>::name>("ANN").first().value()->name.value == "Ann");
         CHECK(error_of(logins.put({2, "ann"})) == Errc::exists);
     }
-    // The earlier program cannot compute the entries of the new index, so it must not write.
-    CHECK(error_of(Logins<std::string>::open(store, "logins").value().put({2, "ann"})) == Errc::incompatible);
+    // The earlier program cannot compute the entries of the new index, so it cannot keep the constraint.
+    CHECK(error_of(Logins<std::string>::open(store, "logins")) == Errc::incompatible);
 }
 
 // redb confused a nested user type with a built-in type of the same name: https://github.com/cberner/redb/pull/1298
@@ -156,6 +156,14 @@ TEST_CASE("an index that another key codec built is not used") {
     CHECK(logins.by<&Login<Descending<Plain>>::name>(Plain{"ann"}).count().value() == 1);
     logins.put({2, Plain{"bob"}}).value();
     CHECK(logins.verify().value() == 2);
+}
+
+TEST_CASE("an undeclared index on rows with a custom codec does not block writes") {
+    using Indexed = Table<Plain, PrimaryKey<&Plain::text>, Index<&Plain::text>>;
+    InMemory store;
+    CHECK(Indexed::open(store, "rows"));
+    CHECK(Table<Plain, PrimaryKey<&Plain::text>>::open(store, "rows").value().put({"ann"}));
+    CHECK(Indexed::open(store, "rows").value().verify().value() == 1);
 }
 
 TEST_CASE("an empty name opens what kvilt 0.13 wrote with an unnamed codec") {
