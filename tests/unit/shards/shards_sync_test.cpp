@@ -49,3 +49,28 @@ TEST_CASE("a failed sync on one shard makes the whole store read-only until resu
     CHECK(again.get("a").value() == "x");
     CHECK(again.get("z").value() == "on the device or not");
 }
+
+TEST_CASE("a resume() that fails on one shard cannot make half of a failed batch look complete") {
+    using WrittenShards = test_stores::RangeShards<test_stores::SharedWrittenTree>;
+    const WrittenShards::Options split{.partition = {.splits = {"m"}}};
+    MemoryWorld world;
+    auto store = WrittenShards::open("store", split, world.environment()).value();
+    for (const char* key : {"a", "z"}) store.put(key, "before").value();
+    Batch batch;
+    for (const char* key : {"a", "z"}) batch.put(key, "in the batch");
+    world.inject({.kind = CallKind::write, .path = "shard-1"});
+    REQUIRE(!store.apply(batch));
+    world.inject({.kind = CallKind::create, .for_ever = true, .path = "shard-0"});
+    REQUIRE(!store.resume());
+    const auto check_recovery = [&] {
+        const auto next = world.kill();
+        const auto again = WrittenShards::open("store", split, next->environment()).value();
+        for (const char* key : {"a", "z"}) CHECK(again.get(key).value().value() == "before");
+    };
+    CHECK(!store.put("y", "would take the sequence of the missing part"));
+    check_recovery();
+    world.clear_faults();
+    store.resume().value();
+    store.put("y", "accepted").value();
+    check_recovery();
+}

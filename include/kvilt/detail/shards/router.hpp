@@ -267,6 +267,12 @@ public:
         requires P::on_disk
     {
         KVILT_TRY(disk_.check_present());
+        if constexpr (P::durable)
+            if (!shards_.front()->opened_read_only()) {
+                const auto entered = exclusive_use_.enter();
+                const std::lock_guard resuming(resuming_);
+                KVILT_TRY(rewrite_failed_logs());
+            }
         return each([](Engine& shard) { return shard.resume(); });
     }
     Result<void> check_may_close() const {
@@ -406,8 +412,30 @@ private:
             for (auto& shard : shards_) shard->maintenance().reclaim_for_other_shard(wanted_bytes);
     }
 
-    // No shard accepts writes until every log has been rewritten, because any of them may hold a part of a failed batch
-    // (see invariant 4 of BatchWriter).
+    // No failed shard accepts writes until all of their logs have been rewritten, because any of them may hold a part
+    // of a failed batch (see invariant 4 of BatchWriter). The caller holds resuming_.
+    [[gnu::cold]] Result<void> rewrite_failed_logs()
+        requires P::durable
+    {
+        const std::vector<std::size_t> failed = failed_shards();
+        for (const std::size_t number : failed) {
+            Engine& shard = *shards_[number];
+            const kvilt::detail::MutexLock lock(shard.state().maintainer);
+            KVILT_TRY(shard.state().check_present());
+            KVILT_TRY(engine::rewrite_log(shard.state(), shard.writer()));
+        }
+        for (const std::size_t number : failed) shards_[number]->state().health.clear_failure();
+        return {};
+    }
+
+    std::vector<std::size_t> failed_shards() const {
+        const auto locks = lock_all(); // a failing batch marks its shards one by one
+        std::vector<std::size_t> failed;
+        for (std::size_t shard = 0; shard < shards_.size(); ++shard)
+            if (!shards_[shard]->state().health.check_no_failure()) failed.push_back(shard);
+        return failed;
+    }
+
     Result<void> resume_after_full_disk() override {
         if constexpr (P::durable) {
             const std::lock_guard resuming(resuming_);
@@ -419,11 +447,7 @@ private:
                 KVILT_TRY(engine::prepare_to_resume(shard->state()));
             }
             poison_all({Errc::full, ENOSPC, "write"});
-            for (auto& shard : shards_) {
-                const kvilt::detail::MutexLock lock(shard->state().maintainer);
-                KVILT_TRY(engine::rewrite_log(shard->state(), shard->writer()));
-            }
-            for (auto& shard : shards_) shard->state().health.clear_failure();
+            return rewrite_failed_logs();
         }
         return {};
     }
