@@ -1,7 +1,6 @@
 // Checks that files and data structures stay small however long a store is used.
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
-#include <kvilt/env/thread_executor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
@@ -84,8 +83,7 @@ std::size_t bytes_of_logs(const Environment& environment) {
     const auto names = environment.files->list("store").value();
     for (const std::string& name : names) {
         if (!name.starts_with("log-")) continue;
-        const auto file = environment.files->open("store/" + name, OpenMode::read);
-        if (file) bytes += (*file)->size().value(); // otherwise the worker has removed it
+        bytes += environment.files->open("store/" + name, OpenMode::read).value()->size().value();
     }
     return bytes;
 }
@@ -101,11 +99,10 @@ TEST_CASE_TEMPLATE("after a flush almost no log is left even if many segments we
                    threads::One, threads::Many) {
     using Tables = Store<memtable::Art<Threads>, log::Mapped, table::Lsm<>>;
     MemoryWorld world;
-    ThreadExecutor executor;
-    Environment environment = world.environment();
-    environment.executor = &executor;
+    const Environment environment = world.environment(); // a thread could still be deleting files after flush()
     auto store = Tables::open("store", {.memtable = {.bytes_max = 8_MiB}}, environment).value();
     fill_with(store, 24'000'000);
+    world.run_pending();
     CHECK(bytes_of_logs(environment) >= 8_MiB);
     store.flush().value();
     CHECK(bytes_of_logs(environment) <= 3_MiB); // one eighth of the size of the tables

@@ -56,6 +56,15 @@ void fill(Many& store, int first, int last) {
     for (int i = first; i < last; ++i) store.put(name(i), std::string(500, 'v')).value();
 }
 
+// Returns false if `holds` stays false for longer than any load can explain.
+bool comes_true(const std::function<bool()>& holds) {
+    for (int wait = 0; wait < 60'000; ++wait) {
+        if (holds()) return true;
+        std::this_thread::sleep_for(1ms);
+    }
+    return false;
+}
+
 bool writes_table(const Call& call) {
     return call.kind == CallKind::write && !call.done && call.path.find("table-") != std::string::npos;
 }
@@ -78,8 +87,7 @@ TEST_CASE("a timed sync does not wait for a compaction") {
         for (int round = 0; round < 3; ++round) {
             const int before = syncs;
             store.put("late", "x").value();
-            for (int wait = 0; syncs == before && wait < 3000; ++wait) std::this_thread::sleep_for(1ms);
-            in_time = in_time && syncs != before;
+            in_time = in_time && comes_true([&] { return syncs != before; });
         }
     });
     store.compact().value();
@@ -95,8 +103,7 @@ TEST_CASE("a manual flush triggers the compaction it makes necessary") {
         std::this_thread::sleep_for(50ms);    // waits until the worker is idle
         store.flush().value();
     }
-    for (int wait = 0; store.stats().compactions == 0 && wait < 10'000; ++wait) std::this_thread::sleep_for(1ms);
-    CHECK(store.stats().compactions != 0); // counted when its tables are in use
+    CHECK(comes_true([&] { return store.stats().compactions != 0; })); // counted when its tables are in use
     CHECK(store.stats().compaction_debt_bytes == 0);
 }
 
@@ -124,8 +131,7 @@ TEST_CASE_TEMPLATE("an idle worker does not wait for a writer", S, Many, Cleaned
         if (call.kind != CallKind::create || call.done || std::exchange(asked, true)) return;
         const int before = world.tasks_done();
         world.wake();
-        for (int wait = 0; world.tasks_done() == before && wait < 3000; ++wait) std::this_thread::sleep_for(1ms);
-        done = world.tasks_done() != before;
+        done = comes_true([&] { return world.tasks_done() != before; });
     });
     store.put("key", "value").value();
     world.on_call({});
@@ -137,52 +143,51 @@ TEST_CASE("a writer waits for a flush but not for an entire manual compaction") 
     auto store = Many::open("store", small, world.environment()).value();
     fill(store, 0, 20'000);
     store.flush().value();
-    world.on_call([](const Call& call) {
-        if (writes_table(call)) std::this_thread::sleep_for(10ms);
+    auto& state = kvilt::detail::BackendAccess::backend(store).state();
+    std::atomic<bool> written = false;
+    const auto is_done_or_needs_flush = [&] {
+        const Epochs<threads::Many>::Pin pin(state.epochs);
+        return written || (state.current_view().frozen == 2 && state.maintainer.has_waiters());
+    };
+    std::thread writer;
+    bool keeps_up = true;
+    bool written_in_time = false;
+    // The compaction advances only while the writer needs it to, so their relative speed does not matter.
+    world.on_call([&, compacting = std::this_thread::get_id()](const Call& call) {
+        if (std::this_thread::get_id() != compacting || !writes_table(call)) return;
+        if (!writer.joinable())
+            writer = std::thread([&] {
+                fill(store, 0, 2'000); // several times more than the memtables can hold
+                written = true;
+            });
+        keeps_up = keeps_up && comes_true(is_done_or_needs_flush);
+        written_in_time = written;
     });
-    std::atomic<bool> done = false;
-    std::chrono::steady_clock::duration longest{0};
-    std::thread writer([&] {
-        for (int i = 0; !done; ++i) {
-            const auto begin = std::chrono::steady_clock::now();
-            store.put(name(i % 1000), std::string(500, 'w')).value();
-            longest = std::max(longest, std::chrono::steady_clock::now() - begin);
-        }
-    });
-    const auto begin = std::chrono::steady_clock::now();
     store.compact().value();
-    const auto whole = std::chrono::steady_clock::now() - begin;
-    done = true;
-    writer.join();
     world.on_call({});
-    MESSAGE("compaction ", whole / 1ms, " ms, longest put ", longest / 1ms, " ms");
-    CHECK(longest < whole / 3);
+    REQUIRE(writer.joinable());
+    writer.join();
+    CHECK(keeps_up);
+    CHECK(written_in_time);
 }
 
 TEST_CASE("a thread that keeps retaking a lock does not starve another thread") {
     engine::WaiterCountingMutex<threads::Many> mutex;
-    std::atomic<bool> done = false;
-    std::atomic<int> taken = 0;
-    std::thread busy([&] {
-        while (!done) {
-            while (mutex.has_waiters()) std::this_thread::yield();
+    for (int round = 0; round < 20; ++round) {
+        bool has_had_turn = false;
+        std::unique_lock busy(mutex);
+        std::thread other([&] {
             const std::lock_guard lock(mutex);
-            ++taken;
-            for (const auto end = std::chrono::steady_clock::now() + 200us; std::chrono::steady_clock::now() < end;) {
-            }
-        }
-    });
-    int taken_meanwhile = 0;
-    for (int round = 0; round < 100; ++round) {
-        for (const int before = taken; taken == before;) std::this_thread::yield();
-        const int before = taken;
-        const std::lock_guard lock(mutex);
-        taken_meanwhile += taken - before;
+            has_had_turn = true;
+        });
+        CHECK(comes_true([&] { return mutex.has_waiters(); }));
+        busy.unlock();
+        while (mutex.has_waiters()) std::this_thread::yield();
+        busy.lock();
+        CHECK(has_had_turn);
+        busy.unlock();
+        other.join();
     }
-    done = true;
-    busy.join();
-    MESSAGE("taken ", taken_meanwhile, " times while another waited a hundred times");
-    CHECK(taken_meanwhile < 300);
 }
 
 TEST_CASE("the worker verifies flushed files before the first read") {
@@ -209,7 +214,7 @@ TEST_CASE("the worker creates the file of the next log segment before a writer n
         const auto names = world.files().list("store").value();
         return std::count_if(names.begin(), names.end(), [](const auto& entry) { return entry.starts_with("log-"); });
     };
-    for (int wait = 0; files() < 3 && wait < 3000; ++wait) std::this_thread::sleep_for(1ms);
+    comes_true([&] { return files() >= 3; });
     CHECK(files() == 3);
 }
 
@@ -357,21 +362,18 @@ TEST_CASE("closing a store abandons a running compaction") {
     ThreadedWorld world;
     auto store = Many::open("store", {}, world.environment()).value();
     std::atomic<int> tables = 0;
-    std::atomic<bool> closing = false;
+    auto& state = kvilt::detail::BackendAccess::backend(store).state();
     world.on_call([&](const Call& call) {
         if (call.kind != CallKind::create || call.done || call.path.find("table-") == std::string::npos) return;
-        if (++tables < 5) return; // four flushes, and then their merge
-        for (int wait = 0; !closing && wait < 3000; ++wait) std::this_thread::sleep_for(1ms);
+        if (++tables < 5) return;                                   // four flushes, and then their merge
+        comes_true([&] { return state.maintainer.has_waiters(); }); // close() has told the worker to stop
     });
     for (int round = 0; round < 4; ++round) {
         fill(store, 0, 1000); // together more than one step of the merge
         store.flush().value();
     }
-    for (int wait = 0; tables < 5 && wait < 3000; ++wait) std::this_thread::sleep_for(1ms);
-    std::thread closer([&] { store.close().value(); });
-    std::this_thread::sleep_for(50ms);
-    closing = true;
-    closer.join();
+    CHECK(comes_true([&] { return tables >= 5; }));
+    store.close().value();
     world.on_call({});
     auto again = Many::open("store", {.read_only = true}, world.environment()).value(); // or else open() compacts
     CHECK(again.stats().runs == 4);
