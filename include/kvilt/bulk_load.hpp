@@ -10,12 +10,14 @@
 #include <kvilt/detail/engine/compaction/install_run.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
+#include <kvilt/detail/shards/load_marker.hpp>
 #include <kvilt/detail/table/bulk_run.hpp>
 #include <kvilt/detail/table/sort_records.hpp>
 #include <kvilt/env/executor.hpp>
 #include <kvilt/front/batch_writer.hpp>
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -153,7 +155,9 @@ public:
                           "Load into a table without indexes, then reopen it with the indexes to build them.");
             load_.add_one([&] {
                 if constexpr (Access::has_indexes<Table>) load_.use_indexed(Access::row_prefix(collection_));
+                [[maybe_unused]] const std::size_t at = load_.pairs_.bytes().size();
                 if (!load_.error_) load_.keep_error(Access::load_row(collection_, load_.pairs_, row));
+                if constexpr (Access::has_sequence<Table>) load_.note_id(collection_, at);
             });
         }
 
@@ -224,8 +228,10 @@ public:
     /// Atomically adds all loaded entries to the store. The object cannot be used again afterwards.
     ///
     /// On success, the entries and all earlier writes are durable against power loss. On failure, the store is
-    /// unchanged. In a sharded store the commit is atomic only within each shard, so an error or crash during this call
-    /// may leave some shards loaded and others not. In that case, repeat the load.
+    /// unchanged, except that an AutoIncrement table may skip the loaded ids.
+    ///
+    /// A sharded store is loaded shard by shard. If an error interrupts that, its message asks you to repeat the load.
+    /// After a crash, open() fails with Errc::incompatible until you delete the file that its message names.
     ///
     /// @retval Errc::invalid_argument An entry is too large or has a reserved key, a batch contained an erase, an
     ///     earlier call threw an exception, the load was already committed, or this thread is running a transaction on
@@ -275,6 +281,12 @@ private:
         bool begun = false;                // the worker has started writing this group
     };
 
+    // The row with the largest id that the load adds to an AutoIncrement table.
+    struct LastRow {
+        std::string key;
+        std::function<Result<void>(Bytes)> raise_sequence;
+    };
+
     // Stops the worker and removes the files of the load before the store is closed.
     struct Abandoner {
         BulkLoad& load;
@@ -318,6 +330,20 @@ private:
         if (pairs_.bytes().size() >= group_bytes_) [[unlikely]]
             write_group(false);
         interrupted_ = false;
+    }
+
+    // Takes note of the row at offset `at`, unless it was refused.
+    template <class Table>
+    void note_id(const Table& table, std::size_t at) {
+        using Access = detail::CollectionAccess;
+        if (error_ || at == pairs_.bytes().size()) return;
+        const Bytes key = record_at(pairs_, at)->key();
+        for (LastRow& last : last_rows_) {
+            if (!last.key.starts_with(Access::row_prefix(table))) continue;
+            if (key > last.key) last.key = key;
+            return;
+        }
+        last_rows_.push_back({std::string(key), [table](Bytes row) { return Access::raise_sequence(table, row); }});
     }
 
     // Gives the row at offset `at` the fields and index entries that the program does not declare.
@@ -461,16 +487,37 @@ private:
     }
 
     Result<void> install() {
-        const auto finish = [&](std::size_t shard) { return runs_[shard]->finish(published(shard)); };
-        for (std::size_t shard = 0; shard < runs_.size(); ++shard) KVILT_TRY(finish(shard));
+        [[maybe_unused]] std::size_t loaded_shards = 0;
+        for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
+            KVILT_TRY(runs_[shard]->finish(published(shard)));
+            loaded_shards += !runs_[shard]->empty();
+        }
+        KVILT_TRY(fences_.check_fences());
+        for (const LastRow& last : last_rows_) KVILT_TRY(last.raise_sequence(last.key));
         [[maybe_unused]] const auto held = hold_back_batches();
-        if constexpr (Provides<Backend, Capability::sharded, Capability::syncs>)
+        if constexpr (Provides<Backend, Capability::sharded, Capability::syncs>) {
             // Sync explicitly, because a shard that received no entries is not flushed by the load.
             KVILT_TRY(backend_->sync());
+            if (loaded_shards > 1) return install_marked();
+        }
+        return install_runs();
+    }
+
+    // The marker is also removed after an error, because the caller then learns of the partial load.
+    Result<void> install_marked() {
+        const cluster::LoadMarker marker(*backend_->disk().environment.files, backend_->disk().directory);
+        Result<void> done = marker.create();
+        if (done) done = install_runs();
+        if (auto removed = marker.remove(); done) done = std::move(removed);
+        if (!done) done.error().subject += "; some shards may hold their part of the load: repeat it";
+        return done;
+    }
+
+    Result<void> install_runs() {
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
             Engine& engine = backend_->engine_at(shard);
             for (bool installed = runs_[shard]->empty(); !installed;) {
-                KVILT_TRY(finish(shard));
+                KVILT_TRY(runs_[shard]->finish(published(shard)));
                 KVILT_TRY(fences_.check_fences());
                 KVILT_TRY_ASSIGN(done, engine::RunInstaller(engine, *runs_[shard], absent_).install());
                 installed = done;
@@ -497,9 +544,10 @@ private:
     Batch fences_{};                           // the fences of all groups so far; holds no records
     std::size_t last_at_ = 0;                  // offset of the last entry added; a row's index entries follow it
     std::vector<std::string> absent_{};        // key prefixes that must not exist in the store
-    bool in_order_ = true;                     // all entries so far were added in key order
-    std::string key_last_{};                   // the last key of the sorted groups
-    bool interrupted_ = false;                 // a call has thrown an exception
+    std::vector<LastRow> last_rows_{};
+    bool in_order_ = true;     // all entries so far were added in key order
+    std::string key_last_{};   // the last key of the sorted groups
+    bool interrupted_ = false; // a call has thrown an exception
     std::optional<Error> error_{};
     collections::WriteGuard<S> guard_{};
     detail::CreatorProcess creator_{};

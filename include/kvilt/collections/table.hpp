@@ -758,10 +758,10 @@ private:
         }
     }
 
-    // Must precede a range erase: see invariant 2 of IdSequence.
-    Result<void> catch_up_sequence() {
+    // Must precede a range erase or a bulk load: see IdSequence.
+    Result<void> catch_up_sequence(Bytes row_key = {}) {
         return this->write(
-            [&](const Definition& current) { return indexes().sequence_in(*backend_, current).catch_up(); });
+            [&](const Definition& current) { return indexes().sequence_in(*backend_, current).catch_up(row_key); });
     }
 
     WriteResult erase_row(const std::optional<std::string>& key, const EraseOptions& options) {

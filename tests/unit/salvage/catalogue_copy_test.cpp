@@ -1,4 +1,5 @@
 // Checks that damage to the catalogue costs only the rows that were stored next to it.
+#include <kvilt/bulk_load.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/default_store.hpp>
 #include <kvilt/map.hpp>
@@ -159,4 +160,21 @@ TEST_CASE_FIXTURE(Machine, "the catalogue copy is not written without a change a
         drop_map(db, name).value();
     }
     CHECK(world.contents(copy_path).value().size() < 100_KiB);
+}
+
+TEST_CASE_FIXTURE(Machine, "the ids of bulk-loaded rows are not reused after their loss") {
+    auto store = DefaultStore::open("store", {}, environment).value();
+    auto issues = Issues::open(store, "issues").value();
+    BulkLoad load(store);
+    for (const int id : {7, 5'000, 9}) load.in(issues).put({id, "loaded"});
+    load.commit().value();
+    store.close().value();
+    const auto names = world.files().list("store").value();
+    for (const std::string& name : names)
+        if (name.starts_with("table-") && world.contents("store/" + name).value().contains("loaded"))
+            world.files().remove("store/" + name).value();
+    salvage<DefaultStore>("store", "saved", {}, {.environment = environment}).value();
+    Database saved = open("saved");
+    CHECK(Issues::open(saved, "issues").value().verify().value() == 0);
+    CHECK(Issues::open(saved, "issues").value().insert({0, "new"}).value() > 5'000);
 }

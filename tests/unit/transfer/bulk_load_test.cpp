@@ -1,5 +1,6 @@
 // Checks that a bulk load is atomic under faults and concurrent use.
 #include <kvilt/bulk_load.hpp>
+#include <kvilt/destroy.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
@@ -262,6 +263,42 @@ TEST_CASE("a bulk load is atomic across a crash") {
     }
     MESSAGE(crashes.points() << " crash points, " << crashes.crash_states() << " crashes");
     CHECK(crashes.points() > 50);
+}
+
+TEST_CASE("a crash never leaves a load in some shards without open() saying so") {
+    using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
+    auto options = small<Shards>();
+    options.partition.shards = 2;
+    bool committed = false;
+    int partial = 0;
+    sim::CrashTester crashes({.every = crash_every()}, [&](const sim::CrashState& crash) -> std::string {
+        const auto world = crash.world();
+        auto store = Shards::open("store", options, world->environment());
+        if (store) {
+            const std::size_t found = content_of(*store).size();
+            return found == 20 || (found == 0 && !committed) ? "" : "entries are missing";
+        }
+        if (committed || !store.error().subject.contains("KVILT-LOADING")) return store.error().message();
+        world->files().remove("store/KVILT-LOADING").value();
+        partial += content_of(Shards::open("store", options, world->environment()).value()).size() % 20 != 0;
+        return "";
+    });
+    MemoryWorld world({.file_bytes_max = 1_MiB});
+    auto store = Shards::open("store", options, world.environment()).value();
+    BulkLoad load(store);
+    for (std::uint64_t n = 0; n < 20; ++n) load.put(key_of(n), "new");
+    crashes.watch(world);
+    load.commit().value();
+    committed = true;
+    crashes.point(world, "after the commit");
+    sim::CrashTester::unwatch(world);
+    CHECK(crashes.violation() == "");
+    CHECK(partial > 0);
+
+    store.close().value();
+    cluster::LoadMarker(world.files(), "store").create().value();
+    destroy("store", {.environment = world.environment()}).value();
+    CHECK(Shards::open("store", options, world.environment()));
 }
 
 TEST_CASE("a bulk load is atomic under any I/O fault") {

@@ -24,7 +24,8 @@ namespace kvilt::collections {
 //      that creates or erases a row, or gives it a TTL, raises the mark to the row's id in the same commit. A range
 //      erase first raises it to the largest id.
 //   3. insert() takes the id after both of those values, and commits only if it is the one to raise the mark to that
-//      id. Bulk loads and imports therefore need not know about the mark.
+//      id. Imports therefore need not know about the mark. A bulk load raises it nevertheless, because salvage may
+//      lose the rows.
 //
 // An object serves one attempt at a write, and must outlive the RowCommit's commit().
 template <class Backend>
@@ -44,10 +45,11 @@ public:
         return true;
     }
 
-    // Raises the mark to the largest id in the table.
-    Result<void> catch_up() {
+    // Raises the mark to the largest id in the table, and to the id in `row_key` unless that is empty.
+    Result<void> catch_up(Bytes row_key = {}) {
         for (;;) {
             KVILT_TRY_ASSIGN(largest, read_largest());
+            if (!row_key.empty() && (!largest || id_in(row_key) > *largest)) largest = id_in(row_key);
             if (largest == mark_) return {};
             KVILT_ASSERT(largest > mark_); // invariant 1
             current_.reserve_id(key_, *largest);

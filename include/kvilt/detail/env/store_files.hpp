@@ -27,7 +27,7 @@ enum class FileKind : std::uint8_t {
     clock,
     owner,
     lineage,
-    catalogue,
+    reserved, // KVILT-CATALOGUE, KVILT-LOADING
     lock,
     ballast,
     probe

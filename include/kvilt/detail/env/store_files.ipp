@@ -108,7 +108,7 @@ inline Result<bool> matches(const File& file, Bytes name, FileKind kind, std::ui
     case FileKind::lineage:
     case FileKind::lock:
         return is_number_line(head);
-    case FileKind::catalogue:
+    case FileKind::reserved:
         return true;
     case FileKind::probe:
         return Bytes("kvilt").starts_with(head);
@@ -140,7 +140,7 @@ KVILT_DECL std::optional<FileKind> kind_of_file(Bytes name) noexcept {
     if (name == "CURRENT") return FileKind::current;
     if (name == "HISTORY") return FileKind::timelines;
     if (name == "CLOCK") return FileKind::clock;
-    if (name == "KVILT-CATALOGUE") return FileKind::catalogue;
+    if (name == "KVILT-CATALOGUE" || name == "KVILT-LOADING") return FileKind::reserved;
     if (name == "OWNER") return FileKind::owner;
     if (name == "latency-probe") return FileKind::probe;
     return std::nullopt;

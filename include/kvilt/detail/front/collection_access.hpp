@@ -43,6 +43,12 @@ struct CollectionAccess {
     }
     template <class Table>
     static constexpr bool has_indexes = Table::indexed;
+    template <class Table>
+    static constexpr bool has_sequence = Table::has_sequence;
+    template <class Table>
+    static Result<void> raise_sequence(Table table, Bytes row_key) {
+        return table.catch_up_sequence(row_key);
+    }
 };
 
 } // namespace kvilt::detail

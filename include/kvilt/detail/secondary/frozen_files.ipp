@@ -115,7 +115,9 @@ KVILT_DECL bool FrozenFiles::is_frozen(const std::string& path) const {
     const std::size_t slash = path.rfind('/');
     const auto holds_it = [&](const DirectoryCopy& one) { return one.path() == Bytes(path).substr(0, slash); };
     if (std::none_of(shared_->directories.begin(), shared_->directories.end(), holds_it)) return false;
-    for (const char* start : {"CURRENT", "CLOCK", "HISTORY", "history-", "log-", "manifest-", "table-"})
+    // KVILT-LOADING is never copied, so that a bulk load in the writer does not make a refresh fail.
+    for (const char* start :
+         {"CURRENT", "KVILT-LOADING", "CLOCK", "HISTORY", "history-", "log-", "manifest-", "table-"})
         if (Bytes(path).substr(slash + 1).starts_with(start)) return true;
     return false;
 }

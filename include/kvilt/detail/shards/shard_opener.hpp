@@ -5,6 +5,7 @@
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/node_owner.hpp>
 #include <kvilt/detail/shards/batch_parts.hpp>
+#include <kvilt/detail/shards/load_marker.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -35,6 +36,7 @@ public:
 
     Result<std::vector<std::unique_ptr<Engine>>> open(const NodeList& nodes) {
         KVILT_TRY_ASSIGN(known, engine::open_store_directory(disk_, options_));
+        if constexpr (P::tables) KVILT_TRY(LoadMarker(*disk_.environment.files, disk_.directory).check_absent());
         engine::EngineOptions<P> each = engine::options_per_shard(options_, nodes.size());
         each.shards = nodes.size();
         each.create = !known;
