@@ -18,6 +18,7 @@
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/transfer/replica_state.hpp>
 #include <kvilt/feed/change_feed.hpp>
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/log/with_history.hpp>
@@ -116,8 +117,9 @@ template <class S>
         return Feed::open(ref, positions);
     }
     const detail::SubscriptionPoint moment(backend);
+    KVILT_TRY_ASSIGN(entries, collections::read_open_entries(backend));
     KVILT_TRY(backend.sync());
-    return Feed::open(ref, moment.positions());
+    return Feed::open(ref, moment.positions(), std::move(entries));
 }
 
 /// Delivers the current contents of `store`, then returns a ChangeFeed for the commits that follow.
@@ -149,9 +151,10 @@ template <class S, class Use>
     const detail::SubscriptionPoint moment(backend);
     KVILT_TRY(backend.sync());
     Batch records;
+    detail::InitialCopy chunks(cluster::encode_positions(moment.positions()));
     const auto deliver = [&, shift = detail::clock_shift(backend)](std::string position) {
         records.shift_deadlines(-shift);
-        return kvilt::pass_on(records, std::move(position), use);
+        return chunks.pass_on(records, std::move(position), use);
     };
     for (std::size_t shard = 0; shard < moment.positions().size(); ++shard) {
         auto rows = collections::shard_cursor(backend, shard, all(), moment.at());
@@ -171,10 +174,16 @@ template <class S, class Use>
 ///
 ///     auto feed = kvilt::subscribe(shop, copy.get("position").value().value());
 ///
-/// The replica receives the maps, tables and TTLs of the original. Do not write anything else to it, and open its
-/// collections with `open_existing()`. While `position_key` exists, opening a collection does not build indexes or
-/// migrate rows. To promote the replica to a primary, erase that key.
+/// The replica receives the maps, tables and TTLs of the original. While `position_key` exists, creating, renaming or
+/// dropping a collection fails with Errc::read_only, and opening one writes nothing. To promote the replica to a
+/// primary, erase that key.
 ///
+/// Each call checks that the commit is the next one for this replica, which costs two lookups and one small record.
+/// Repeating the last commit does nothing. Only one thread at a time may apply commits to a replica.
+///
+/// @retval Errc::gap The commit does not follow the replica's position, or something else has written to the replica.
+///     Such writes are not detected if `copy` is on etcd. Nothing is written.
+/// @retval Errc::exists The commit is the first of an initial copy or of its store, and the replica is not empty.
 /// @retval Errc::incompatible The commit has TTLs or range deletions, and the replica does not support them.
 /// @retval Errc::invalid_argument `position_key` is reserved for maps and tables, or the commit is too large.
 /// @retval Errc::closed The store is closed.
@@ -183,10 +192,15 @@ template <class S, class Use>
 template <class S, class Key>
 [[nodiscard]] Result<void> apply(S& copy, const Commit& commit, const Key& position_key) {
     KVILT_TRY(detail::BackendAccess::check(copy));
+    auto& backend = detail::BackendAccess::backend(copy);
+    const KeyView key(position_key);
+    KVILT_TRY(check_no_row_key(key));
+    KVILT_TRY_ASSIGN(state, collections::ReplicaState::read(backend, key));
+    KVILT_TRY_ASSIGN(is_new, state.admit(backend, commit, key));
+    if (!is_new) return {};
     if (commit.has_deadlines()) {
         if constexpr (S::template has<Capability::expires>)
-            KVILT_TRY(
-                detail::BackendAccess::backend(copy).deadline_of({.expires_in = std::chrono::microseconds::max()}));
+            KVILT_TRY(backend.deadline_of({.expires_in = std::chrono::microseconds::max()}));
         else
             return failure(Errc::incompatible, "apply commit",
                            "the commit has TTLs: add the policy conflict::Expiring to the copy");
@@ -197,7 +211,7 @@ template <class S, class Key>
                            "the commit erases a range of keys, which the copy does not support: give it the policies "
                            "of the original");
     Batch records = commit.records();
-    if (commit.has_deadlines()) records.shift_deadlines(detail::clock_shift(detail::BackendAccess::backend(copy)));
+    if (commit.has_deadlines()) records.shift_deadlines(detail::clock_shift(backend));
     if (commit.position().empty())
         records.erase(position_key);
     else
@@ -207,12 +221,12 @@ template <class S, class Key>
         changes_catalogue |=
             collections::is_catalogue_key(record.key()) && !record.key().starts_with(collections::sequence_key_prefix);
     });
-    if (changes_catalogue)
-        records.add({.key = collections::catalogue_key(collections::replica_key_prefix, ""),
-                     .cell = {.value = KeyView(position_key)}});
+    if (changes_catalogue || !state.is_recorded() || commit.is_initial_copy())
+        records.add({.key = collections::catalogue_key(collections::replica_key_prefix, ""), .cell = {.value = key}});
+    state.add_record(records, commit);
     const Result<void> applied = copy.apply(records);
     if (changes_catalogue && detail::BackendAccess::check(copy))
-        collections::CollectionsInUse::of(detail::BackendAccess::backend(copy))->invalidate();
+        collections::CollectionsInUse::of(backend)->invalidate();
     if (applied && detail::BackendAccess::check(copy)) collections::protect_copied(copy, records);
     return applied;
 }

@@ -24,11 +24,14 @@ namespace kvilt {
 
 /// Copies all entries, maps, tables and TTLs from one store to an empty store of any type.
 ///
-/// Nothing else may write to either store during the copy. After an error or a crash, call copy() again: it resumes
-/// where it stopped, or starts over if `from` is on Redis. The files of `from` are verified before and after the copy.
+/// Nothing else may write to either store until the copy is complete. After an error or a crash, call copy() again: it
+/// resumes where it stopped, or starts over if `from` is on Redis. The files of `from` are verified before and after
+/// the copy.
 ///
 /// @return The amount of data copied, including by earlier attempts.
 /// @retval Errc::exists `to` contains unrelated keys or a finished copy.
+/// @retval Errc::conflict `from`, a local store without replication, was written to during the call. Start over with an
+///     empty store.
 /// @retval Errc::incompatible `to` does not support a feature that the data uses, such as TTLs or indexes.
 /// @retval Errc::invalid_argument An entry exceeds the size limits of `to`. The message names the key.
 /// @retval Errc::corruption `from` is damaged, and corrupt values may already have been copied. Empty `to` before you
@@ -44,11 +47,14 @@ template <class From, class To>
 [[nodiscard]] Result<CopyProgress> copy(From& from, To& to, const CopyOptions& options = {}) {
     detail::CopyInParts<From, To> parts(from, to, options);
     KVILT_TRY(parts.resume("copy", [] { return Result<std::string>(); }));
+    const auto count_writes = [&] { return detail::write_count(detail::BackendAccess::backend(parts.from())).records; };
+    const std::uint64_t writes = count_writes();
     while (!parts.state.complete) {
         if constexpr (collections::StoreKeys<From>::listed)
             KVILT_TRY(parts.copy_list());
         else
             KVILT_TRY(parts.copy_part());
+        if (count_writes() != writes) return parts.give_up();
     }
     KVILT_TRY(parts.finish());
     return parts.progress();

@@ -8,6 +8,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/remote/etcd/change_feed.hpp>
 #include <kvilt/detail/remote/etcd/transaction.hpp>
@@ -64,7 +65,9 @@ struct CanSubscribe<RemoteStore<remote::Etcd>> {
     using remote::etcd::ChangeFeed;
     const remote::etcd::PrefixedKeys& keys = detail::BackendAccess::backend(store).keys();
     KVILT_TRY_ASSIGN(seen, position.empty() ? ChangeFeed::current_position(keys) : ChangeFeed::decode(position));
-    return remote::etcd::ChangeFeed::open(detail::BackendAccess::ref(store), seen);
+    if (!position.empty()) return ChangeFeed::open(detail::BackendAccess::ref(store), seen);
+    KVILT_TRY_ASSIGN(entries, collections::read_open_entries(detail::BackendAccess::backend(store)));
+    return ChangeFeed::open(detail::BackendAccess::ref(store), seen, std::move(entries));
 }
 
 /// Delivers the current contents of an etcd store, then returns a feed for the commits that follow.
@@ -85,13 +88,14 @@ template <class Use>
     KVILT_TRY_ASSIGN(seen, remote::etcd::ChangeFeed::current_position(backend.keys()));
     const Deadline now = backend.now();
     Batch records;
+    detail::InitialCopy chunks(remote::etcd::ChangeFeed::encode(seen));
     const auto copy_pair = [&](remote::etcd::Scan& rows) -> Result<void> {
         if (remote::etcd::deadline_of(rows.stored().lease) > now) records.add({.key = rows.key(), .cell = rows.cell()});
-        return records.bytes().size() >= part_bytes ? pass_on(records, {}, use) : Result<void>();
+        return records.bytes().size() >= part_bytes ? chunks.pass_on(records, {}, use) : Result<void>();
     };
     KVILT_TRY_ASSIGN(digest, remote::etcd::ChangeFeed::read_content(backend.keys(), seen.revision, copy_pair));
     seen.digest = digest;
-    KVILT_TRY(pass_on(records, remote::etcd::ChangeFeed::encode(seen), use));
+    KVILT_TRY(chunks.pass_on(records, remote::etcd::ChangeFeed::encode(seen), use));
     return remote::etcd::ChangeFeed::open(detail::BackendAccess::ref(store), seen);
 }
 

@@ -478,8 +478,8 @@ public:
     /// @retval Errc::gap The commit dropped or renamed the map and `visit` does not accept that event, the rename
     ///     happened before this handle was opened, or a row has an old schema that this program can no longer convert.
     ///     Reopen the map and copy the store again.
-    /// @retval Errc::not_found Another collection has replaced the dropped map, or the commit is part of an initial
-    ///     copy in which the map no longer has the name under which it was opened. Reopen the map.
+    /// @retval Errc::not_found Another collection has replaced the dropped map, or the map was dropped or renamed
+    ///     between its open() and the start of the subscription. Reopen the map, and visit the commit again.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.

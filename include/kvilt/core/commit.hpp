@@ -17,6 +17,20 @@
 
 namespace kvilt {
 
+namespace detail {
+
+// Links a commit to the state that precedes it. A state is named by its position, by an empty string if the store has
+// no data, or within an initial copy by a string that starts with a zero byte.
+struct CommitLink {
+    std::vector<std::string> follows{}; // names of the preceding state; none if the commit did not come from a feed
+    std::string chunk{};                // in an initial copy, the name of the state after this chunk
+    // In the first commit of a feed that began without a position: the catalogue entries, at that time, of the names
+    // under which collections were open.
+    std::vector<std::string> entries{};
+};
+
+} // namespace detail
+
 /// One write within a Commit: a put, an erase or a range deletion. Its bytes are valid as long as the commit is.
 struct Change {
     /// The key that was written, or the first key of an erased range.
@@ -71,10 +85,11 @@ public:
     /// Returns true if any of the records has a TTL.
     bool has_deadlines() const noexcept { return has_deadlines_; }
     /// Returns true if this is a chunk of the initial copy that copy_and_subscribe() delivers.
-    bool is_initial_copy() const noexcept { return is_initial_copy_; }
+    bool is_initial_copy() const noexcept { return !link_.chunk.empty(); }
 
     /// @cond
-    void mark_initial_copy() noexcept { is_initial_copy_ = true; }
+    const detail::CommitLink& link() const noexcept { return link_; }
+    void set_link(detail::CommitLink link) noexcept { link_ = std::move(link); }
 
     static Change change_of(const LogRecord& record) {
         Change change{.key = record.key()};
@@ -98,24 +113,39 @@ private:
     std::vector<Change> changes_{}; // point into records_
     std::string position_{};
     bool has_deadlines_ = false;
-    bool is_initial_copy_ = false;
+    detail::CommitLink link_{};
 };
 
-/// @cond
-// Passes `records` to use(const Commit&) as a chunk of an initial copy. `use` returns void or Result<void>.
-template <class Use>
-Result<void> pass_on(Batch& records, std::string position, Use& use) {
-    Commit commit(std::exchange(records, Batch()));
-    commit.set_position(std::move(position));
-    commit.mark_initial_copy();
-    if constexpr (std::is_void_v<std::invoke_result_t<Use&, const Commit&>>) {
-        use(std::as_const(commit));
-        return {};
-    } else {
-        return use(std::as_const(commit));
+namespace detail {
+
+// Links the chunks of an initial copy.
+class InitialCopy {
+public:
+    // `snapshot` is the position at which the store is read.
+    explicit InitialCopy(const std::string& snapshot) : prefix_('\0' + snapshot) {}
+
+    // Passes `records` to use(const Commit&), which returns void or Result<void>.
+    template <class Use>
+    Result<void> pass_on(Batch& records, std::string position, Use& use) {
+        Commit commit(std::exchange(records, Batch()));
+        commit.set_position(std::move(position));
+        const std::string previous = std::exchange(last_, prefix_ + std::to_string(chunks_++));
+        commit.set_link({.follows = {previous}, .chunk = last_});
+        if constexpr (std::is_void_v<std::invoke_result_t<Use&, const Commit&>>) {
+            use(std::as_const(commit));
+            return {};
+        } else {
+            return use(std::as_const(commit));
+        }
     }
-}
-/// @endcond
+
+private:
+    std::string prefix_;
+    std::string last_{};
+    std::uint64_t chunks_ = 0;
+};
+
+} // namespace detail
 
 } // namespace kvilt
 

@@ -34,7 +34,8 @@ public:
     /// @cond
     using Positions = std::vector<engine::HistoryPosition>;
 
-    static Result<ChangeFeed> open(detail::BackendRef<Backend> backend, const Positions& positions) {
+    static Result<ChangeFeed> open(detail::BackendRef<Backend> backend, const Positions& positions,
+                                   std::vector<std::string> entries = {}) {
         KVILT_TRY(backend.check());
         ChangeFeed feed(std::move(backend));
         for (std::size_t shard = 0; shard < feed.shards_; ++shard) {
@@ -45,6 +46,8 @@ public:
             feed.durable_.push_back(positions[shard].seen);
         }
         feed.note_position();
+        feed.link_ = {.follows = {cluster::encode_positions(positions), feed.position_}, .entries = std::move(entries)};
+        if (std::ranges::max(feed.durable_) == 0) feed.link_.follows.emplace_back();
         return feed;
     }
     /// @endcond
@@ -70,6 +73,7 @@ public:
         Commit commit(std::move(records));
         note_position();
         commit.set_position(position_);
+        commit.set_link(std::exchange(link_, {.follows = {position_}}));
         return std::optional(std::move(commit));
     }
 
@@ -251,6 +255,7 @@ private:
     std::size_t shards_;
     detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
     std::string position_{};
+    detail::CommitLink link_{};       // for the next commit
     std::vector<Sequence> durable_{}; // per shard, the last sequence number that may be delivered
     std::size_t next_shard_ = 0;
 };

@@ -491,6 +491,7 @@ TEST_CASE("a replica leaves upgrades to the original until it is promoted") {
     catch_up([] {});
     const auto before = stored_rows(replica);
     CHECK(Indexed::open_existing(replica, "users").error() == Errc::read_only);
+    CHECK(Users<NotedUser>::open(replica, "users").value().get(1).value()->name == "user 1");
     const auto rename = migration<1>(to_titled);
     CHECK(Users<TitledUser>::open_existing(replica, "users", rename).value().get(1).value()->title == "user 1");
     CHECK(stored_rows(replica) == before);

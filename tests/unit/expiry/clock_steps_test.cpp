@@ -83,9 +83,12 @@ TEST_CASE("feeds and copies convert expiry times between stores whose clocks wer
     auto feed = subscribe(source).value();
     source.put("token", "", {.expires_in = 1h}).value();
     SUBCASE("a commit") {
+        target.put("at", feed.position()).value();
         const auto commit = feed.next().value();
         CHECK(commit->begin()->expires_at == world.clock().wall_time() + 1h);
         kvilt::apply(target, *commit, "at").value();
+        target.erase("stray").value(); // a Database counts its writes too
+        CHECK(kvilt::apply(target, *commit, "at").error() == Errc::gap);
     }
     SUBCASE("the initial copy") {
         copy_and_subscribe(source, [&](const Commit& part) { return kvilt::apply(target, part, "at"); }).value();

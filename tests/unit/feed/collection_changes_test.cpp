@@ -235,6 +235,93 @@ TEST_CASE("a handle on a replica reports the drop of its collection and refuses 
     CHECK(text == "drop:counts reopen new ");
 }
 
+TEST_CASE("a drop or rename between open() and subscribe() is reported") {
+    MemoryWorld world;
+    auto source = open_source(world);
+    auto replica = open_source(world, "replica");
+    open_counts(source, "counts");
+    auto upstream = copy_and_subscribe(source, [&](const Commit& part) { return apply(replica, part, "at"); }).value();
+    const auto catch_up = [&] {
+        while (const auto commit = upstream.next().value()) apply(replica, *commit, "at").value();
+    };
+    const auto stale = open_counts(replica, "counts");
+    SUBCASE("a drop") { drop_map(source, "counts").value(); }
+    SUBCASE("a rename") { rename_map(source, "counts", "archive").value(); }
+    SUBCASE("a replacement") {
+        drop_map(source, "counts").value();
+        open_counts(source, "counts");
+    }
+    catch_up();
+    auto feed = subscribe(replica).value();
+    open_counts(source, "counts").put("new", 1).value();
+    catch_up();
+    std::string text;
+    const Commit first = feed.next().value().value();
+    CHECK(error_of(stale.visit_changes(first, Journal{text})) == Errc::not_found);
+    const auto fresh = open_counts(replica, "counts");
+    fresh.visit_changes(first, Journal{text}).value();
+    follow(feed, fresh, Journal{text}).value();
+    CHECK(text == "new ");
+}
+
+TEST_CASE("a replica refuses a commit that would leave it different from its source") {
+    MemoryWorld world;
+    auto source = open_source(world);
+    auto replica = open_source(world, "replica", 2);
+    auto other = open_source(world, "other");
+    open_counts(source, "counts").put("a", 1, {.expires_in = 1h}).value();
+    const auto write = [&](const Commit& commit) { return apply(replica, commit, "at"); };
+    auto feed = copy_and_subscribe(source, write).value();
+    const auto write_next = [&](auto& from) { return error_of(write(from.next().value().value())); };
+    std::optional<Errc> expected = Errc::gap;
+    SUBCASE("after a put") { replica.put("stray", "").value(); }
+    SUBCASE("after an erased row") { open_counts(replica, "counts").erase("a").value(); }
+    SUBCASE("after its promotion") { replica.erase("at").value(); }
+    SUBCASE("after a skipped commit") {
+        source.put("skipped", "").value();
+        feed.next().value();
+    }
+    SUBCASE("but not after maintenance, a repeated commit or a refused call") {
+        expected.reset();
+        source.put("twice", "").value();
+        const Commit commit = feed.next().value().value();
+        CHECK((write(commit) && write(commit)));
+        CHECK(error_of(apply(other, commit, "at")) == Errc::gap); // it lacks the earlier data
+        CHECK(error_of(Counts::open(replica, "own")) == Errc::read_only);
+        CHECK(error_of(drop_map(replica, "counts")) == Errc::read_only);
+        CHECK(error_of(rename_map(replica, "counts", "own")) == Errc::read_only);
+        other.put("a", "").value();
+        auto foreign = copy_and_subscribe(other, [&](const Commit& part) { CHECK(!write(part)); }).value();
+        other.put("b", "").value();
+        CHECK(write_next(foreign) == Errc::gap);
+        world.clock().advance(2h);
+        replica.compact().value();
+    }
+    replica.close().value();
+    replica = open_source(world, "replica", 2);
+    source.put("next", "").value();
+    CHECK(write_next(feed) == expected);
+    CHECK(replica.contains("next").value() == !expected);
+}
+
+// https://github.com/HarperFast/harper/issues/2193: a new copy after a gap destroys rows that only the replica has.
+TEST_CASE("an initial copy needs an empty replica and all of its chunks") {
+    MemoryWorld world;
+    auto source = open_source(world, "source", 1);
+    auto replica = open_source(world, "replica", 1);
+    for (const char* key : {"a", "b"}) source.put(key, std::string(256_KiB, 'x')).value(); // one chunk each
+    int chunks = 0;
+    const auto write = [&](const Commit& part) { return ++chunks == 2 ? Result<void>() : apply(replica, part, "at"); };
+    CHECK(error_of(copy_and_subscribe(source, write)) == Errc::gap);
+    source.erase("a").value();
+    CHECK(error_of(copy_and_subscribe(source, write)) == Errc::exists);
+    CHECK(replica.contains("a").value());
+    replica.erase("a").value();
+    CHECK(copy_and_subscribe(source, write));
+    source.erase("b").value();
+    CHECK(error_of(copy_and_subscribe(source, write)) == Errc::exists);
+}
+
 void change_at_random(Source& source, std::mt19937_64& random) {
     const std::string name = random() % 3 == 0 ? "other" : "counts";
     const std::string key = std::to_string(random() % 12);

@@ -130,6 +130,16 @@ TEST_CASE("a copy includes all collections and TTLs and requires an empty target
     CHECK(LiveCopy(old, other).catch_up().error() == Errc::exists);
 }
 
+TEST_CASE("an offline copy fails for good if its source is written to") {
+    MemoryWorld world;
+    auto old = open<Old>(world, "old");
+    auto moved = open<New>(world, "new");
+    old.put("key", "copied").value();
+    const auto overwrite = [&](const CopyProgress&) { old.put("key", "missed").value(); };
+    CHECK(copy(old, moved, {.on_progress = overwrite}).error() == Errc::conflict);
+    CHECK(copy(old, moved).error() == Errc::exists);
+}
+
 TEST_CASE("a live copy converges despite concurrent writes and a failure of either machine") {
     for (std::uint64_t run = 0; run < 12; ++run) {
         const std::uint64_t run_seed = mix(seed(), run);

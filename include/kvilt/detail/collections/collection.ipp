@@ -146,6 +146,7 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
     unrecorded_ = declare(stored.entry, *program_) != stored.entry;
     may_have_predecessor_ = stored.entry.number != derive_number({.name = stored.entry.name}, "rows");
     opened_generation_ = stored.entry.generation;
+    catalogue_.in_use()->note_opened(stored.entry.number, catalogue_key(entry_key_prefix, program_->name));
     newest_ = install(stored, std::move(history))->fence.newest;
 }
 

@@ -38,6 +38,9 @@ struct CatalogueEvent {
 KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes written, const Batch& commit,
                                            bool is_initial_copy);
 
+// Fails with Errc::not_found if CommitLink::entries shows that the collection lost its name before the feed began.
+KVILT_DECL Result<void> check_named_at_start(const Collection& collection, const std::vector<std::string>& entries);
+
 KVILT_DECL bool is_dropped(const Collection& collection);
 
 // The error for a visitor that has no overload for `event`.
@@ -110,7 +113,7 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
 // Implements Map::visit_changes() and Table::visit_changes().
 template <class Key, class Value, class Commit, class Visitor>
 Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visitor& visit) {
-    Result<void> result;
+    Result<void> result = check_named_at_start(*rows.collection, commit.link().entries);
     commit.records().for_each([&](const LogRecord& record) {
         if (!result) return;
         if (record.key().starts_with(rows.prefix))

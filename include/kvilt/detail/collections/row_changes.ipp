@@ -73,6 +73,15 @@ KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes w
     return CatalogueEvent();
 }
 
+KVILT_DECL Result<void> check_named_at_start(const Collection& collection, const std::vector<std::string>& entries) {
+    for (const std::string& bytes : entries) {
+        KVILT_TRY_ASSIGN(entry, decode_entry(bytes));
+        if (entry.name != collection.program().name || entry.generation <= collection.opened_generation()) continue;
+        if (entry.kind.empty() || entry.number != collection.definition().entry.number) return stale_handle(entry.name);
+    }
+    return {};
+}
+
 KVILT_DECL bool is_dropped(const Collection& collection) {
     const Result<StoredEntry> own = collection.catalogue().find_again(collection.definition().entry);
     return !own && own.error() == Errc::not_found;

@@ -5,6 +5,7 @@
 #include <kvilt/backend/backend.hpp>
 #include <kvilt/core/ttl_options.hpp>
 #include <kvilt/detail/backend/catalogue_place.hpp>
+#include <kvilt/detail/backend/write_count.hpp>
 
 #include <memory>
 #include <optional>
@@ -110,6 +111,7 @@ public:
     virtual std::shared_ptr<void>& collections_in_use() = 0;
     virtual std::int64_t clock_shift() = 0;
     virtual CataloguePlace catalogue_place() { return {}; }
+    virtual WriteCount write_count() { return {}; }
 
     virtual Result<void> sync() = 0;
     virtual Result<void> flush() = 0;

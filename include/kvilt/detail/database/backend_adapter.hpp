@@ -228,6 +228,7 @@ public:
     std::shared_ptr<void>& collections_in_use() override { return backend_.collections_in_use(); }
     std::int64_t clock_shift() override { return detail::clock_shift(backend_); }
     CataloguePlace catalogue_place() override { return detail::catalogue_place(backend_); }
+    WriteCount write_count() override { return detail::write_count(backend_); }
 
     // A sharded store's catalogue needs these two functions, regardless of the handle's capabilities.
     Result<void> sync() override {

@@ -91,6 +91,15 @@ public:
         return check(); // on_progress may have closed a store
     }
 
+    // Called if the source of an offline copy has changed. Keeps a later call from resuming the copy.
+    std::unexpected<Error> give_up() {
+        state.kind = "outdated";
+        KVILT_TRY(collections::CopyTarget<To>(*to_).write_state(state));
+        return failure(Errc::conflict, "copy store",
+                       "the source was written to during the copy: start over with an empty store, and either stop the "
+                       "writes or use LiveCopy");
+    }
+
     Result<void> make_durable() { return collections::CopyTarget<To>(*to_).make_durable(); }
     Result<void> finish() { return collections::CopyTarget<To>(*to_).finish(state); }
 

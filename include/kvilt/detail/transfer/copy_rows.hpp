@@ -296,6 +296,8 @@ public:
             if (!empty) reason = "the new store already contains other keys: start with an empty store";
         } else if (state->finished) {
             reason = "the new store already contains a complete copy: use it, or start with an empty store";
+        } else if (state->kind == "outdated") {
+            reason = "the source changed during an earlier copy to the new store: start with an empty store";
         } else if (state->kind != kind) {
             reason = "the new store contains a partial copy that was started by a different method: resume it with "
                      "that method, or start with an empty store";

@@ -95,6 +95,9 @@ public:
     // when the key that holds its change feed position is erased.
     KVILT_DECL Result<bool> is_replica() const;
 
+    // Fails with Errc::read_only on a replica. Precedes every change to the catalogue.
+    KVILT_DECL Result<void> check_not_replica() const;
+
     // Whether the store rejects all writes. Changes nothing.
     KVILT_DECL bool is_read_only() const;
 

@@ -175,6 +175,7 @@ Catalogue::replace_all(std::span<Replacement> changes,
 }
 
 KVILT_DECL Result<bool> Catalogue::prepare(const StoredEntry& stored) const {
+    KVILT_TRY(check_not_replica());
     if (stored.bytes && stored.key != map_catalogue_key) return true;
     KVILT_TRY_ASSIGN(imported, import_legacy_list());
     if (imported || stored.bytes) return false;
@@ -222,6 +223,7 @@ KVILT_DECL Result<Catalogue::StoredRoot> Catalogue::read_root() const {
 
 KVILT_DECL Result<void> Catalogue::change_root(const std::function<void(CatalogueRoot&)>& change) const {
     constexpr std::size_t page_names = 32; // keep the root small, because every open() reads it
+    KVILT_TRY(check_not_replica());
     for (;;) {
         KVILT_TRY_ASSIGN(stored, read_root());
         CatalogueRoot& root = stored.root;
@@ -242,6 +244,7 @@ KVILT_DECL Result<void> Catalogue::change_root(const std::function<void(Catalogu
 KVILT_DECL Result<bool> Catalogue::import_legacy_list() const {
     KVILT_TRY_ASSIGN(stored, read_root());
     if (stored.root.importing.empty()) return false;
+    KVILT_TRY(check_not_replica());
     if (is_legacy_list(*stored.bytes)) {
         KVILT_TRY(decode_legacy_list(stored.root));
         KVILT_TRY(calls_.swap(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{stored.root}));
@@ -268,6 +271,14 @@ KVILT_DECL Result<bool> Catalogue::is_replica() const {
     if (!position_key) return false;
     KVILT_TRY_ASSIGN(position, calls_.read(backend_, *position_key));
     return position.has_value();
+}
+
+KVILT_DECL Result<void> Catalogue::check_not_replica() const {
+    KVILT_TRY_ASSIGN(follows, is_replica());
+    if (!follows) return {};
+    return failure(Errc::read_only, "change collection",
+                   "this store is a replica, so its collections and indexes must come from the source store: change "
+                   "the source first, or promote this store by erasing the key in which apply() keeps its position");
 }
 
 KVILT_DECL bool Catalogue::is_read_only() const {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/collections/schema/catalogue_copy.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/process/reentrant_mutex.hpp>
@@ -43,6 +44,12 @@ public:
     KVILT_DECL Result<std::shared_ptr<const void>> add(std::uint64_t number, const std::string& signature,
                                                        bool exclusive);
 
+    // Records the key of the entry through which a handle has opened the collection.
+    KVILT_DECL void note_opened(std::uint64_t number, const std::string& entry_key);
+
+    // Returns those keys for all collections that are in use.
+    KVILT_DECL std::vector<std::string> opened_keys();
+
     // Returns the number of uses.
     KVILT_DECL std::size_t count(std::uint64_t number);
 
@@ -63,6 +70,7 @@ private:
     struct State {
         std::atomic<std::uint64_t> generation{0};
         std::vector<std::weak_ptr<const Use>> uses{};
+        std::vector<std::string> opened_keys{};
         detail::ReentrantMutex upgrading{};
     };
 
@@ -72,6 +80,18 @@ private:
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};
 };
+
+// Returns CommitLink::entries. Call this after choosing the feed's position, so that no drop can fall in between.
+template <class Backend>
+Result<std::vector<std::string>> read_open_entries(Backend& backend) {
+    std::vector<std::string> entries;
+    for (const std::string& key : CollectionsInUse::of(backend)->opened_keys()) {
+        std::optional<std::string> entry;
+        KVILT_TRY(detail::copy_value(backend, key, entry));
+        if (entry) entries.push_back(std::move(*entry));
+    }
+    return entries;
+}
 
 } // namespace kvilt::collections
 

@@ -44,6 +44,26 @@ KVILT_DECL detail::ReentrantMutex& CollectionsInUse::upgrade_mutex(std::uint64_t
     return collections_[number].upgrading;
 }
 
+KVILT_DECL void CollectionsInUse::note_opened(std::uint64_t number, const std::string& entry_key) {
+    const std::lock_guard lock(mutex_);
+    std::vector<std::string>& keys = collections_[number].opened_keys;
+    for (const std::string& key : keys)
+        if (key == entry_key) return;
+    keys.push_back(entry_key);
+}
+
+KVILT_DECL std::vector<std::string> CollectionsInUse::opened_keys() {
+    const std::lock_guard lock(mutex_);
+    std::vector<std::string> keys;
+    for (const auto& [number, collection] : collections_) {
+        bool is_used = false;
+        for (const auto& use : collection.uses) is_used |= !use.expired();
+        if (is_used)
+            for (const std::string& key : collection.opened_keys) keys.push_back(key);
+    }
+    return keys;
+}
+
 KVILT_DECL std::size_t CollectionsInUse::count(std::uint64_t number) {
     const std::lock_guard lock(mutex_);
     std::size_t live = 0;

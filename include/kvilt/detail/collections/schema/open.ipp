@@ -299,20 +299,8 @@ private:
 
     // Writes the entry without new indexes, which are built afterwards.
     Result<void> record() {
-        const bool is_new = !exists();
-        KVILT_TRY_ASSIGN(replaced, catalogue_.replace(stored_, target_));
-        has_created_ |= is_new && replaced;
+        KVILT_TRY(catalogue_.replace(stored_, target_));
         return {};
-    }
-
-    // Enforces invariant 5 by failing on a replica. The check is skipped if this open() created the catalogue entry,
-    // because replication will overwrite that entry with the source store's before any rows arrive.
-    Result<void> check_not_replica() const {
-        KVILT_TRY_ASSIGN(is_replica, catalogue_.is_replica());
-        if (!is_replica || has_created_) return {};
-        return named({Errc::read_only, 0, "",
-                      "this store is a replica, so its indexes must come from the source store: upgrade the source "
-                      "first, or promote this store by erasing the key in which apply() keeps its position"});
     }
 
     Result<void> check_kind_and_key() const {
@@ -355,7 +343,7 @@ private:
         const CatalogueEntry& entry = stored_.entry;
         const bool is_legacy = stored_.key == map_catalogue_key;
         if (must_build() || !target_.garbage.empty() || !entry.upgrader.empty() || entry.staging != 0 || is_legacy)
-            KVILT_TRY(check_not_replica());
+            if (const auto allowed = catalogue_.check_not_replica(); !allowed) return named(allowed.error());
         if (joins_) return true;
         if (is_legacy && (changes || stored_.bytes->size() > legacy_bytes_max) && !std::exchange(has_imported_, true))
             static_cast<void>(catalogue_.import_legacy_list()); // a full or read-only store can still be opened
@@ -461,7 +449,6 @@ private:
     std::uint64_t locked_number_ = 0;
     CollectionUse use_{};
     CollectionUse exclusive_{};
-    bool has_created_ = false;
     bool has_imported_ = false;
     bool has_begun_ = false;
     std::uint64_t erased_ = 0; // the last garbage number that this call has tried to erase

@@ -24,6 +24,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace kvilt::remote::etcd {
 
@@ -39,11 +40,14 @@ struct Position {
 class ChangeFeed {
 public:
     // Opens a feed that delivers the commits after `seen`.
-    static Result<ChangeFeed> open(kvilt::detail::BackendRef<Backend> backend, const Position& seen) {
+    static Result<ChangeFeed> open(kvilt::detail::BackendRef<Backend> backend, const Position& seen,
+                                   std::vector<std::string> entries = {}) {
         KVILT_TRY(backend.check());
         ChangeFeed feed(std::move(backend), seen);
         KVILT_TRY(feed.open_stream());
         feed.shown_ = feed.seen_; // open_stream() has added the digest to seen_
+        feed.link_ = {.follows = {encode(seen), feed.position()}, .entries = std::move(entries)};
+        if (feed.seen_.digest == std::uint64_t{0}) feed.link_.follows.emplace_back();
         return feed;
     }
 
@@ -147,6 +151,7 @@ private:
 
     std::optional<Commit> take() {
         if (ready_.empty()) return std::nullopt;
+        ready_.front().set_link(std::exchange(link_, {.follows = {ready_.front().position()}}));
         Commit next = std::move(ready_.front());
         ready_.pop_front();
         shown_ = decode(next.position()).value();
@@ -324,7 +329,8 @@ private:
     Position seen_;  // the last revision received
     Position shown_; // the last revision returned by next()
     std::deque<Commit> ready_{};
-    std::string marker_{}; // a key that only this feed writes
+    kvilt::detail::CommitLink link_{}; // for the next commit
+    std::string marker_{};             // a key that only this feed writes
 };
 
 } // namespace kvilt::remote::etcd
