@@ -342,6 +342,14 @@ TEST_CASE("a secondary does not take a long stretch of damage for the end of the
     CHECK(reader.error() == Errc::corruption);
 }
 
+TEST_CASE("a secondary opens while the writer commits a bulk load") {
+    const commits::Shards::Options options{.partition = {.shards = 3}};
+    MemoryWorld world;
+    const auto store = commits::Shards::open("store", options, world.environment()).value();
+    cluster::LoadMarker(world.files(), "store").create().value();
+    CHECK(open_secondary<commits::Shards, Database>("store", options, world.environment()).has_value());
+}
+
 TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary survives every failed read and refuses a different store") {
     for (std::uint64_t call = 1;; ++call) {
         writer.put("key", call).value();
