@@ -57,6 +57,7 @@ private:
 template <>
 struct KeyCodec<CaseInsensitive> {
     static constexpr std::string_view schema = "kvilt case-insensitive";
+    using OnlyAppends = CaseInsensitive;
 
     static void append(std::string& to, const CaseInsensitive& key) { append_prefix(to, key.value); }
     static void append_prefix(std::string& to, std::string_view text) {

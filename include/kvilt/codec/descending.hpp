@@ -97,6 +97,7 @@ struct ValuePart<Descending<T>> : StoredAsPart<Descending<T>, Unwrap<Descending<
 
 template <typed::PartOfKey T>
 struct KeyCodec<Descending<T>> {
+    using OnlyAppends = Descending<T>;
     static constexpr bool is_terminated() { return typed::is_terminated<T>(); }
     static void append(std::string& to, const Descending<T>& key) { typed::KeyWrapper<Descending<T>>::fit(to, key); }
 

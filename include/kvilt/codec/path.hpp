@@ -23,6 +23,8 @@ template <>
 struct KeyCodec<std::filesystem::path> {
     /// The name under which collections record this codec.
     static constexpr std::string_view schema = "kvilt path";
+    /// Tells kvilt that append() keeps the contents of its buffer, which saves a copy.
+    using OnlyAppends = std::filesystem::path;
 
     /// Appends the encoding of `key` to `to`.
     static void append(std::string& to, const std::filesystem::path& key) {

@@ -191,3 +191,16 @@ TEST_CASE("byte spans are stored as raw bytes") {
     store.apply(batch).value();
     CHECK(store.get(std::span(key)).value() == to_bytes(key));
 }
+
+TEST_CASE("a codec that assigns to its buffer stays within its map") {
+    InMemory store;
+    store.put("c", "a plain key").value();
+    auto map = Map<Plain, Plain>::open(store, "map").value();
+    for (const char* const text : {"a", "b", "c"}) map.put(Plain{text}, Plain{text}).value();
+    CHECK(map.query().from(Plain{"b"}).count().value() == 2);
+    CHECK(map.query().below(Plain{"b"}).count().value() == 1);
+    map.erase(map.query().from(Plain{"b"})).value();
+    CHECK(map.get(Plain{"a"}).value() == Plain{"a"});
+    CHECK(map.query().count().value() == 1);
+    CHECK(store.contains("c").value());
+}

@@ -23,7 +23,8 @@ using Other = Coded<2>;
 template <std::size_t name>
 struct CodedCodec {
     static constexpr std::string_view schema = codec_names[name];
-    static void append(std::string& to, const Coded<name>& coded) { to += coded.text; }
+    // Assigns instead of appending, which kvilt must tolerate.
+    static void append(std::string& to, const Coded<name>& coded) { to = coded.text; }
     static kvilt::Result<Coded<name>> decode(kvilt::Bytes bytes) { return Coded<name>{std::string(bytes)}; }
 };
 

@@ -50,13 +50,28 @@ inline constexpr bool takes_tuple = CompositeKey<T> || is_optional<T> || UserKey
 template <WrapsKey T>
 inline constexpr bool takes_tuple<T> = takes_tuple<typename KeyWrapper<T>::Inner>;
 
+// Calls append(std::string&) to extend `to`. A user's codec gets an empty string, because it might assign to it.
+template <class T, class Append>
+[[gnu::always_inline]] inline void append_with_codec(std::string& to, Append append) {
+    if constexpr (BuiltInKeyCodec<T> || requires { requires std::same_as<typename KeyCodec<T>::OnlyAppends, T>; }) {
+        append(to);
+    } else {
+        std::string own;
+        append(own);
+        if (to.empty())
+            to = std::move(own);
+        else
+            to += own;
+    }
+}
+
 // Appends the bytes that start each whole key of type T that starts with `text`.
 template <HasPrefixes T>
 void append_key_prefix(std::string& to, std::string_view text) {
     if constexpr (std::same_as<T, std::string>)
         to.append(text);
     else
-        KeyCodec<T>::append_prefix(to, text);
+        typed::append_with_codec<T>(to, [&](std::string& bytes) { KeyCodec<T>::append_prefix(bytes, text); });
 }
 
 // Whether an argument is within the range of the key type. If one field of a composite key is out of range, the
@@ -207,7 +222,7 @@ Fit fit_key(std::string& to, const Argument& argument) {
     } else if constexpr (std::same_as<T, std::string> || UserKey<T>) {
         const std::optional<T> converted = typed::convert_key<T>(argument);
         if (!converted) return typed::side_of(argument);
-        KeyCodec<T>::append(to, *converted);
+        typed::append_with_codec<T>(to, [&](std::string& bytes) { KeyCodec<T>::append(bytes, *converted); });
     } else {
         return typed::fit_part<T>(to, argument);
     }
