@@ -250,7 +250,7 @@ public:
     [[nodiscard]] Result<void> commit() {
         keep_error(status());
         interrupted_ = true; // stays set after an exception, which may leave incomplete files
-        keep_error(guard_.check(backend_));
+        keep_error(backend_.check(detail::Access::write));
         if (creator_.is_current()) {
             if (!error_) write_group(true);
             worker_.reset();
@@ -549,7 +549,6 @@ private:
     std::string key_last_{};   // the last key of the sorted groups
     bool interrupted_ = false; // a call has thrown an exception
     std::optional<Error> error_{};
-    collections::WriteGuard<S> guard_{};
     detail::CreatorProcess creator_{};
 
     // Guards handed_ and handed_error_. The worker holds it while writing.

@@ -195,7 +195,9 @@ private:
 
     explicit Store(Owner backend) : backend_(std::move(backend)) {}
 
-    [[gnu::always_inline]] Result<void> check_usable() const { return backend_.check(); }
+    [[gnu::always_inline]] Result<void> check_usable(detail::Access access = {}) const {
+        return backend_.check(access);
+    }
 
     // For an on-disk store, `where` is the directory and the environment. For an in-memory store, it is empty.
     template <class... Where>

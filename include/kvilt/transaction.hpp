@@ -223,7 +223,7 @@ private:
 /// on one thread. Reads and writes that do not go through the transaction are not part of it, and take effect
 /// immediately. From its first read until it ends, a transaction holds a snapshot, which delays space reclamation.
 ///
-/// @retval Errc::invalid_argument This thread is inside transact() on the same store.
+/// @retval Errc::invalid_argument The caller is inside transact() on the same store.
 /// @retval Errc::closed The store is closed, or was opened before the process forked.
 template <class S>
 [[nodiscard]] Result<Transaction<S>> begin_transaction(S& store) {
@@ -278,13 +278,14 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// plus four times the longest earlier run of the function, so a function that waits for another writer causes a delay
 /// but not a deadlock. On etcd, every attempt is optimistic.
 ///
-/// **Calls that bypass the transaction.** Inside the function, the following fail with Errc::invalid_argument: writing
-/// to the store or to one of its collections other than through `t`, opening a map or table, closing the store,
-/// beginning or committing another transaction on the same store, and calling `t.commit()` or `t.rollback()`. A direct
-/// read returns the latest committed value, and is not checked for conflicts.
+/// **Calls that bypass the transaction.** Inside the function, the following fail with Errc::invalid_argument: reading
+/// or writing the store or one of its collections other than through `t`, opening a map or table, beginning or
+/// committing another transaction on the same store, and calling `t.commit()` or `t.rollback()`. transact() then
+/// commits nothing, even if the function ignores the error. Closing the store fails too. Snapshots and scans that were
+/// created before transact() remain readable.
 ///
-/// **Fibers.** The function may yield. Until it returns, the calls listed above also fail on the other fibers of its
-/// thread. Explicit transactions have no such restriction; see begin_transaction().
+/// **Fibers.** The function may yield. The other fibers of its thread can use the store as other threads can, but their
+/// writes cannot be blocked, so all attempts after such a write are optimistic.
 ///
 /// **I/O errors.** As with `put()`, a sync can fail after the commit has become visible. The store then becomes
 /// read-only, and other threads may already have seen the changes.
@@ -292,8 +293,8 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// In addition to the codes below, transact() returns any error from the function or from one of its writes.
 ///
 /// @retval Errc::conflict All `options.attempts_max` attempts conflicted with other writes. Nothing is written.
-/// @retval Errc::invalid_argument A key or value is too large, the writes exceed 2 GiB in total, or this thread is
-///     already running a transaction on `store`. Nothing is written.
+/// @retval Errc::invalid_argument A key or value is too large, the writes exceed 2 GiB in total, the caller is
+///     already inside a transaction on `store`, or the function bypassed the transaction. Nothing is written.
 /// @retval Errc::closed The store is closed.
 /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
 ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
@@ -304,6 +305,7 @@ template <class S, class Function>
     using Outcome = typename detail::OutcomeOf<Returned>::type;
     static_cast<void>(detail::HasClearOutcome<Returned>());
     detail::LeaseClock::duration longest{}; // the function's longest run in an optimistic attempt
+    bool interleaved = false;               // another fiber of this thread has written, and cannot be held back
     for (std::size_t attempt = 1;; ++attempt) {
         // Check the store on every attempt, because the function may have moved it during the previous one.
         KVILT_TRY(detail::BackendAccess::check(store));
@@ -315,10 +317,9 @@ template <class S, class Function>
         detail::TransactionState<collections::BackendOf<Transaction<S>>> state(std::in_place,
                                                                                detail::BackendAccess::backend(store));
         Transaction<S> transaction(state);
-        const bool alone = detail::holds_back_writers(attempt, options);
+        const bool alone = !interleaved && detail::holds_back_writers(attempt, options);
         if (alone) state.backend.hold_back_writers(longest);
         const auto run = [&]() -> Outcome {
-            const detail::RunningTransaction running(backend);
             const detail::TransactFunction own(&state.backend);
             if constexpr (std::is_void_v<Returned>) {
                 function(transaction);
@@ -329,8 +330,16 @@ template <class S, class Function>
                 return detail::flatten<Outcome, Returned>(function(transaction));
             }
         };
+        std::optional<detail::RunningTransaction> running(std::in_place, backend, __builtin_frame_address(0));
         Outcome outcome = run();
         if (!outcome) return outcome;
+        if (running->has_refused()) return detail::RunningTransaction::ignored_refusal();
+        interleaved = interleaved || running->was_interleaved();
+        running.reset();
+        // To the transactions of other fibers, the commit is a write like any other.
+        KVILT_TRY(detail::RunningTransaction::check_none(backend, "commit", "commit it afterwards"));
+        if (alone && interleaved)
+            state.backend.hold_back_writers(longest);             // no longer counts as alone since the snapshot
         if (!alone) longest = std::max(longest, timer.elapsed()); // excludes the commit, which may wait for others
         KVILT_TRY_ASSIGN(committed, state.commit({.sync = options.sync}));
         if (committed) return outcome;

@@ -607,7 +607,9 @@ private:
     }
 
     Range all_rows() const { return collection_->all_rows(); }
-    auto cursor() const { return collections::scan_map<S>(*backend_, at_, collection_, all_rows()); }
+    auto cursor() const {
+        return collections::scan_map<S>(backend_.checked(collections::read_access<S>), at_, collection_, all_rows());
+    }
 };
 
 /// Adds the puts and erases of a Map to a Batch. Obtain one from `batch.in(map)`, and apply the batch to the map's

@@ -475,8 +475,9 @@ public:
                       "Use an ordered memtable, and wrap a hashing partition policy, as in "
                       "partition::ScatterGather<partition::Ring<>>.");
         return detail::make_scan_range<void, Row>(backend_.lifetime(), [this] {
-            return collections::UpgradingCursor(collections::scan_all(*backend_, prefix(indexes().rows()), at_.at()),
-                                                collection_, *backend_, at_.at());
+            auto& backend = backend_.checked(collections::read_access<S>);
+            return collections::UpgradingCursor(collections::scan_all(backend, prefix(indexes().rows()), at_.at()),
+                                                collection_, backend, at_.at());
         });
     }
 

@@ -103,7 +103,9 @@ private:
         return Owner();
     }
 
-    Result<void> check_usable() const { return backend_.check(); }
+    [[gnu::always_inline]] Result<void> check_usable(detail::Access access = {}) const {
+        return backend_.check(access);
+    }
 
     Owner backend_;
 };

@@ -191,7 +191,7 @@ public:
     template <class Keys = std::initializer_list<KeyView>, class Use, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Result<void> view_many(const Keys& keys, Use&& use, Level level = {}) const {
-        KVILT_TRY(detail::BackendAccess::check(self()));
+        KVILT_TRY(detail::BackendAccess::check(self(), detail::Access::read));
         const std::span given(keys); // contiguous only: a range that generates strings would leave dangling views
         std::vector<Bytes> converted;
         std::span<const Bytes> wanted;
@@ -245,7 +245,7 @@ public:
             Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
         static_assert(ordered, "kvilt: scan() needs ordered keys. Use memtable::Art (with partition::ScatterGather if "
                                "the shards are hashed) or remote::Etcd.");
-        detail::BackendAccess::check(self()).value();
+        detail::BackendAccess::check(self(), detail::Access::read).value();
         if constexpr (ordered)
             return detail::make_scan_range<Key, Value>(detail::BackendAccess::lifetime(self()), [&] {
                 return backend().cursor(std::move(range), read_at(level), KeySpace::user);
@@ -265,7 +265,7 @@ public:
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
         requires(!detail::ReadLevel<std::remove_cvref_t<Visitor>>)
     [[nodiscard]] Result<void> scan(Range range, Visitor&& visit, Level level = {}) const {
-        KVILT_TRY(detail::BackendAccess::check(self()));
+        KVILT_TRY(detail::BackendAccess::check(self(), detail::Access::read));
         if constexpr (!std::is_void_v<decltype(scan<Key, Value>(Range(), level))>) { // avoids a second diagnostic
             auto cursor = scan<Key, Value>(std::move(range), level).release();
             return detail::visit_entries<Key, Value>(cursor, detail::Direction::forward, visit);
@@ -301,7 +301,7 @@ public:
         static_assert(Provides<B, Capability::snapshots>,
                       "kvilt: this store has no snapshots, because it is replicated or keeps no old versions. Keep "
                       "related data in a single value, or use a different store.");
-        detail::BackendAccess::check(self()).value();
+        detail::BackendAccess::check(self(), detail::Access::read).value();
         if constexpr (Provides<B, Capability::snapshots>) return Snapshot<B>(detail::BackendAccess::ref(self()));
     }
 
@@ -314,7 +314,7 @@ private:
     [[gnu::always_inline]] const auto& backend() const { return detail::BackendAccess::backend(self()); }
 
     [[gnu::always_inline]] Result<void> check_readable(Bytes key) const {
-        KVILT_TRY(detail::BackendAccess::check(self()));
+        KVILT_TRY(detail::BackendAccess::check(self(), detail::Access::read));
         return check_no_row_key(key);
     }
 

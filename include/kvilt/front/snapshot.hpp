@@ -80,7 +80,8 @@ private:
 
     using Guard = detail::Lease<SnapshotGuard<Backend>>;
 
-    Result<void> check_usable() const { return backend_.check(); }
+    // A snapshot that was taken before transact() may be read inside it, like any other value from that time.
+    Result<void> check_usable(detail::Access = {}) const { return backend_.check(); }
     const auto* read_point() const { return &(*at_)->mark(); }
 
     detail::BackendRef<Backend> backend_;

@@ -225,11 +225,7 @@ private:
     static constexpr bool in_transaction() { return Provides<detail::BackendIn<Derived>, Capability::in_transaction>; }
 
     [[gnu::always_inline]] Result<void> check_writable() {
-        KVILT_TRY(detail::BackendAccess::check(self()));
-        if constexpr (Provides<detail::BackendIn<Derived>, Capability::transactions> && !in_transaction())
-            return detail::RunningTransaction::check_no_bypass(detail::identity_of(backend()));
-        else
-            return {};
+        return detail::BackendAccess::check(self(), detail::Access::write);
     }
 
     struct NoValue {};

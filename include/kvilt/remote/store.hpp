@@ -76,9 +76,9 @@ private:
 
     explicit RemoteStore(Owner backend) : backend_(std::move(backend)) {}
 
-    Result<void> check_usable() const {
+    Result<void> check_usable(detail::Access access = {}) const {
         KVILT_TRY(remote::check_connected_here(backend_.creator()));
-        return backend_.check();
+        return backend_.check(access);
     }
 
     Owner backend_;

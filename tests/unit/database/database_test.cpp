@@ -214,9 +214,14 @@ TEST_SUITE("database") {
         db.apply(batch).value();
         CHECK(drop_map(db, "numbers").error() == Errc::locked);
         auto erased = Map<int, int>::open(db, "numbers").value();
-        transact(db, [&](auto& t) {
+        CHECK(!transact(db, [&](auto&) {
             CHECK(direct.put(2, 2).error() == Errc::invalid_argument);
             CHECK(erased.put(2, 2).error() == Errc::invalid_argument);
+            CHECK(!direct.get(1).has_value());
+            CHECK(!erased.get(1).has_value());
+            CHECK(!db.get("a").has_value());
+        }));
+        transact(db, [&](auto& t) {
             CHECK(db.close().error() == Errc::invalid_argument);
             t.in(direct).put(2, 4);
         }).value();

@@ -54,6 +54,13 @@ std::function<void(Fiber&)> yield_in_transaction(Database& db, Result<void>& res
     };
 }
 
+// Calls `act` from so far down the stack that only unwinding can tell whose stack it is.
+[[gnu::noinline]] void call_deep(const std::function<void()>& act) {
+    void* const filler = __builtin_alloca(64_KiB);
+    act();
+    asm volatile("" : : "r"(filler) : "memory");
+}
+
 } // namespace
 
 TEST_CASE("transactions on fibers may end in any order and on any thread") {
@@ -65,7 +72,7 @@ TEST_CASE("transactions on fibers may end in any order and on any thread") {
     const auto begin = [&] {
         fibers.emplace_back(yield_in_transaction(first, results[0]));
         fibers.emplace_back(yield_in_transaction(second, results[1]));
-        const Fiber on_same_store(yield_in_transaction(first, results[2]));
+        fibers.emplace_back(yield_in_transaction(first, results[2]));
     };
     const auto end = [&] {
         for (; !fibers.empty(); fibers.pop_front()) fibers.front().resume();
@@ -73,15 +80,39 @@ TEST_CASE("transactions on fibers may end in any order and on any thread") {
     SUBCASE("on one thread") { begin(), end(); }
     SUBCASE("on another thread") { begin(), std::thread(end).join(); }
     SUBCASE("after their first thread has exited") { std::thread(begin).join(), end(); }
-    CHECK((results[0] && results[1]));
-    REQUIRE(!results[2]);
-    CHECK(results[2].error() == Errc::invalid_argument);
+    CHECK((results[0] && results[1] && results[2]));
     CHECK(!detail::HookDeferral::is_active());
     for (Database* const db : {&first, &second}) {
         CHECK(db->get("key").value() == "value");
         CHECK(Map<int, int>::open(*db, "numbers").value().put(1, 1));
         CHECK(db->close());
     }
+}
+
+TEST_CASE("a transaction refuses only the direct calls of its own fiber") {
+    const TemporaryDirectory directory;
+    auto db = Database::open(directory / "db").value();
+    const auto use_directly = [&] { return db.get("other").has_value() + db.put("other", "value").has_value(); };
+    std::list<Fiber> fibers;
+    bool ended[8] = {};
+    for (int n = 0; n < 8; ++n)
+        fibers.emplace_back([&, n](Fiber& fiber) {
+            const bool bypasses = n == 2;
+            const Result<void> result = transact(db, [&](Transaction<>& t) {
+                t.put("count", t.get<int>("count").value().value_or(0) + 1);
+                fiber.yield();
+                if (bypasses) call_deep([&] { CHECK(use_directly() == 0); });
+            });
+            CHECK(result.has_value() == !bypasses);
+            CHECK(use_directly() == 2);
+            ended[n] = true;
+        });
+    CHECK(use_directly() == 2);
+    CHECK(!db.close());
+    for (int round = 0; round < 8; ++round)
+        for (int n = 0; Fiber & fiber : fibers)
+            if (!ended[n++]) fiber.resume();
+    CHECK(db.get<int>("count").value() == 7);
 }
 
 TEST_CASE("fibers that yield in view() keep their values and keep the store open") {

@@ -41,6 +41,20 @@ TEST_CASE("a store and a map outlive the plugin that used them") {
     CHECK(db.close());
 }
 
+TEST_CASE("a plugin refuses the store and the maps of another build") {
+    const LoadedPlugin plugin;
+    const TemporaryDirectory directory;
+    auto db = Database::open(directory / "db").value();
+    auto numbers = plugin->open_numbers(db);
+    auto& build = detail::AccessFlag::word_of(detail::BackendAccess::backend(db).identity());
+    ++build;
+    CHECK(fails_with(plugin->put(numbers), Errc::incompatible));
+    CHECK(fails_with(plugin->close(db), Errc::incompatible));
+    CHECK(!db.get("key").has_value());
+    --build;
+    CHECK(plugin->put(numbers));
+}
+
 TEST_CASE("a pin in a plugin belongs to its own thread") {
     const LoadedPlugin plugin;
     Epochs<threads::Many> epochs;
@@ -59,11 +73,12 @@ TEST_CASE("a plugin knows of the transactions and callbacks and forks of its hos
     const TemporaryDirectory directory;
     auto db = Database::open(directory / "db").value();
     auto numbers = plugin->open_numbers(db);
-    CHECK(transact(db, [&](Transaction<>& t) {
+    CHECK(!transact(db, [&](Transaction<>& t) {
         t.put("key", "value");
         CHECK(fails_with(plugin->put(numbers), Errc::invalid_argument));
         CHECK(fails_with(plugin->close(db), Errc::invalid_argument));
     }));
+    db.put("key", "value").value();
     CHECK(db.view("key", [&](Bytes) { CHECK(fails_with(plugin->close(db), Errc::invalid_argument)); }).value());
     CHECK(exited_cleanly(fork_child([&] {
         auto own = Database::open(directory / "own").value();

@@ -155,14 +155,12 @@ TEST_CASE("the function of transact() cannot begin or end transactions") {
     };
     CHECK(run([](auto& t) { t.rollback(); }) == Errc::invalid_argument);
     CHECK(run([](auto& t) { static_cast<void>(t.commit()); }) == Errc::invalid_argument);
+    CHECK(run([&](auto&) { CHECK(!begin_transaction(till.store)); }) == Errc::invalid_argument);
+    CHECK(run([&](auto&) { CHECK(!outer.commit()); }) == Errc::invalid_argument);
     CHECK(!till.store.contains("inner").value());
 
     Transaction<InMemory> stolen;
-    CHECK(!run([&](auto& t) {
-        CHECK(error_of(begin_transaction(till.store)) == Errc::invalid_argument);
-        CHECK(error_of(outer.commit()) == Errc::invalid_argument);
-        stolen = std::move(t);
-    }));
+    CHECK(!run([&](auto& t) { stolen = std::move(t); }));
     CHECK(error_of(stolen.put("late", "write")) == Errc::closed);
     CHECK(till.store.contains("inner").value());
     CHECK(outer.commit().has_value());

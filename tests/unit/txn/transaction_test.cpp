@@ -15,6 +15,7 @@
 #include "../../from_environment.hpp"
 #include "../collections/orders.hpp"
 #include "../collections/world.hpp"
+#include "../error_of.hpp"
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -60,8 +61,10 @@ TEST_CASE("a transaction reads and writes several maps and keys atomically") {
         t.in(log).erase(7);
         CHECK(!t.in(log).get(7).value());
         t.put("count", t.template get<long>("count").value().value() + 1);
-        CHECK(log.get(7).value() == "old");
-        CHECK(!accounts.get("ann").value());
+        std::thread([&] {
+            CHECK(log.get(7).value() == "old");
+            CHECK(!accounts.get("ann").value());
+        }).join();
         return 5;
     });
     CHECK(left.value() == 5);
@@ -186,6 +189,48 @@ TEST_CASE("a transaction commits if its function returns a successful std::expec
     CHECK(store.get<int>("paid").value() == 1);
 }
 
+TEST_CASE("a direct read fails its transaction, even if the error is ignored") {
+    InMemory store;
+    auto map = Map<int, int>::open(store, "map").value();
+    auto orders = Orders::open(store, "orders").value();
+    const auto query = orders.query("ann");
+    const std::function<void()> reads[] = {
+        [&] { (void)store.get("key").value(); },
+        [&] { (void)store.get_many({"key"}).value(); },
+        [&] { (void)store.scan(); },
+        [&] { (void)store.snapshot(); },
+        [&] { (void)map.get(1).value(); },
+        [&] { (void)map.contains(1).value(); },
+        [&] { (void)map.scan(); },
+        [&] { (void)map.query().count().value(); },
+        [&] { (void)orders.get("ann", 1).value(); },
+        [&] { (void)orders.scan(); },
+        [&] { (void)query.count().value(); },
+    };
+    for (const auto& read : reads) {
+        const auto bypass = [&](Transaction<InMemory>& t) {
+            CHECK_THROWS_AS(read(), Exception);
+            t.put("key", "value");
+        };
+        CHECK(error_of(transact(store, bypass)) == Errc::invalid_argument);
+        CHECK_NOTHROW(read());
+    }
+    const auto before = store.snapshot();
+    CHECK(transact(store, [&](Transaction<InMemory>&) {
+        CHECK(!before.get("key").value());
+        CHECK(!before.in(map).get(1).value());
+    }));
+}
+
+TEST_CASE("a conversion function may read directly while a transaction reads its row") {
+    InMemory store;
+    store.put("rate", 100L).value();
+    Map<std::string, int>::open(store, "accounts").value().put("ann", 2).value();
+    const auto to_cents = [&](int euros) { return Account{euros * store.get<long>("rate").value().value()}; };
+    const auto accounts = Map<std::string, Account>::open(store, "accounts", to_cents).value();
+    CHECK(transact(store, [&](auto& t) { return t.in(accounts).get("ann"); }).value() == Account{200});
+}
+
 TEST_CASE("operations that would bypass a running transaction are rejected") {
     const auto check = [](auto store) {
         auto map = Map<int, int>::open(store, "map").value();
@@ -196,13 +241,12 @@ TEST_CASE("operations that would bypass a running transaction are rejected") {
         Batch batch;
         batch.in(map).put(2, 2).value();
         CHECK_THROWS_AS((void)transact(store, [&](auto&) { map.put(1, 2).value(); }), Exception);
-        transact(store, [&](auto& t) {
+        const Result<void> ignored = transact(store, [&](auto& t) {
             const Result<void> written = map.put(1, 2);
             CHECK(written.error().message() ==
                   "write: invalid argument: this call was made inside transact(), but would not be part of the "
                   "transaction: write through the callback's transaction argument, as in t.in(map).put(key, value); a "
-                  "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter (if another fiber "
-                  "has yielded inside transact(), let it use begin_transaction() instead)");
+                  "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter");
             CHECK(map.put_if_absent(2, 2).error() == Errc::invalid_argument);
             CHECK(map.update(1, [](int&) {}).error() == Errc::invalid_argument);
             CHECK(map.erase(1).error() == Errc::invalid_argument);
@@ -225,9 +269,10 @@ TEST_CASE("operations that would bypass a running transaction are rejected") {
             CHECK(transact(other_store, [&](auto&) { return map.put(1, 2); }).error() == Errc::invalid_argument);
             CHECK(transact(other_store, [&](auto& inner) { inner.in(other).put(2, 2); }));
             t.in(map).put(3, 3);
-        }).value();
+        });
+        CHECK(error_of(ignored) == Errc::invalid_argument);
         CHECK(map.get(1).value() == 1);
-        CHECK(map.get(3).value() == 3);
+        CHECK(!map.get(3).value());
         CHECK(other.get(2).value() == 2);
         map.put(1, 2).value(); // also after the exception
         store.apply(batch).value();

@@ -51,16 +51,17 @@ class ShortPins {
 public:
     struct Slot {
         ReclaimEpoch epoch = 0;
-        std::size_t depth = 0;
+        std::ptrdiff_t vacant =
+            1; // 1 minus the number of pins, so that one instruction counts a pin and detects the first
     };
 
     Slot& enter(const typename Threads::template Atomic<ReclaimEpoch>& epoch) noexcept {
-        if (slot_.depth++ == 0) slot_.epoch = epoch.load();
+        if (--slot_.vacant == 0) slot_.epoch = epoch.load();
         return slot_;
     }
-    static void leave(Slot& slot) noexcept { --slot.depth; }
-    ReclaimEpoch oldest(ReclaimEpoch none) const noexcept { return slot_.depth == 0 ? none : slot_.epoch; }
-    std::size_t held_by_this_thread() const noexcept { return slot_.depth; }
+    static void leave(Slot& slot) noexcept { ++slot.vacant; }
+    ReclaimEpoch oldest(ReclaimEpoch none) const noexcept { return slot_.vacant == 1 ? none : slot_.epoch; }
+    std::size_t held_by_this_thread() const noexcept { return static_cast<std::size_t>(1 - slot_.vacant); }
 
 private:
     Slot slot_{};

@@ -11,19 +11,11 @@
 
 namespace kvilt::detail {
 
-// Returns the address that batches, transactions and callbacks use to identify a store.
-template <class B>
-const void* identity_of(const B& backend) noexcept {
-    if constexpr (Provides<B, Capability::type_erased>)
-        return backend.identity();
-    else
-        return &backend;
-}
-
 // Returns Errc::invalid_argument if this thread is inside a callback or transaction of the store.
 template <class B>
 Result<void> check_may_close(const B& backend) {
-    KVILT_TRY(RunningTransaction::check_none(detail::identity_of(backend), "close store", "close it later"));
+    if (RunningTransaction::exists_for(detail::identity_of(backend))) // on any fiber
+        return RunningTransaction::bypasses("close store", "close it later");
     if constexpr (Provides<B, Capability::embedded>) KVILT_TRY(backend.check_may_close());
     if (RunningCallback::exists_for(detail::identity_of(backend))) return closed_by_callback();
     return {};

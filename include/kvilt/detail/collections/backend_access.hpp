@@ -52,17 +52,9 @@ auto scan_placed(const Backend& backend, Bytes placed, Range range, ReadAtOf<Bac
         return collections::shard_cursor(backend, collections::shard_index(backend, placed), std::move(range), at);
 }
 
-// Checks the preconditions of a write. Every object that writes to a collection holds one.
+// How the reads of a collection count inside transact(). A snapshot can only have been taken before the transaction.
 template <class S>
-class WriteGuard {
-public:
-    // Fails with Errc::closed if the store is closed or was inherited through fork(), and with Errc::invalid_argument
-    // if a transact() callback bypasses its transaction and writes to the store directly.
-    Result<void> check(const detail::BackendRef<BackendOf<S>>& backend) const {
-        KVILT_TRY(backend.check());
-        return detail::RunningTransaction::check_no_bypass(detail::identity_of(backend.unchecked()));
-    }
-};
+inline constexpr detail::Access read_access = is_snapshot<S> ? detail::Access::other : detail::Access::read;
 
 // Whether the store is a ring with the CRDT conflict policy, where every write is a counter or set operation.
 template <class S>

@@ -52,7 +52,7 @@ struct MapSource {
     [[no_unique_address]] typename StoreTraits<S>::At at;
     std::shared_ptr<const Collection> collection;
 
-    Result<void> check() const { return backend.check(); }
+    Result<void> check() const { return backend.check(read_access<S>); }
     auto scan(Bytes, Range rows, const Range&) const {
         return collections::scan_map<S>(*backend, at, collection, std::move(rows));
     }

@@ -48,7 +48,7 @@ protected:
             requires { sizeof(S); },
             "kvilt: a map or table without a store type belongs to a kvilt::Database: include <kvilt/database.hpp>, or "
             "add the type of your store as the last template argument.");
-        return backend_.check();
+        return backend_.check(read_access<S>);
     }
     auto check_write() const {
         static_cast<void>(sizeof(check()));
@@ -58,7 +58,7 @@ protected:
                 return Result<void>(failure(Errc::invalid_argument, "write",
                                             "at() sets the consistency level for reads only: write through the map or "
                                             "table itself, with {.level = ConsistencyLevel::all}"));
-        return guard_.check(backend_);
+        return backend_.check(detail::Access::write);
     }
 
     // Safe on a moved-from object, so that building a query succeeds and the error is reported when it is read.
@@ -218,7 +218,7 @@ protected:
         static_assert(Provides<BackendOf<S>, Capability::batches>,
                       "kvilt: this store does not support multi-key batches: write the keys one by one.");
         return detail::refuse_on_error(batch, [&]() -> Result<void> {
-            KVILT_TRY(check());
+            KVILT_TRY(backend_.check());
             KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, kind, complete_batch<>));
             return add(*current);
         }());
@@ -297,11 +297,10 @@ protected:
 
 private:
     void check_store(const void* store, const char* scope) const {
-        check().value();
+        backend_.check().value();
         if (store != detail::identity_of(*backend_)) throw_other_store(scope);
     }
 
-    WriteGuard<S> guard_{};
     [[no_unique_address]] FirstError first_error_; // points into the Transaction; valid only while backend_ is open
 };
 

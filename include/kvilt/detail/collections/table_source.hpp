@@ -47,7 +47,7 @@ struct TableSource {
     std::size_t position = 0; // the position of `Index` in the table
 
     Result<void> check() const {
-        KVILT_TRY(backend.check());
+        KVILT_TRY(backend.check(read_access<S>));
         if constexpr (std::is_void_v<Index>)
             return {};
         else

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/process/access_flag.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 
 #include <pthread.h>
@@ -14,6 +15,7 @@ inline void count_forks() {
     static Process& process = Process::current();
     static const int registered = ::pthread_atfork(nullptr, nullptr, [] {
         ++process.forks;
+        AccessFlag::count_fork(process);
         process.creating.unlock(); // its owner does not exist in the child
     });
     if (registered != 0) throw_bad_alloc();

@@ -18,6 +18,7 @@
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/process/spin_lock.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/env/fork_counter.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 
@@ -37,6 +38,13 @@ namespace kvilt::detail {
 
 [[noreturn, gnu::cold]] KVILT_DECL void throw_handle_is_closed();
 
+[[gnu::cold]] KVILT_DECL std::unexpected<Error> opened_by_other_build();
+
+// Whether the calls to a backend are checked with an AccessFlag.
+template <class Backend>
+concept HasAccessFlag =
+    Backend::provides.has(Capability::transactions) && !Backend::provides.has(Capability::in_transaction);
+
 // Tracks whether a backend is still open, and keeps the list of its leases.
 class Lifetime {
 public:
@@ -48,10 +56,15 @@ public:
         Link* older = nullptr;
     };
 
-    KVILT_DECL static std::shared_ptr<Lifetime> make(bool ends_at_fork);
+    // `watched` is the identity of a backend that has an AccessFlag, and otherwise null.
+    KVILT_DECL static std::shared_ptr<Lifetime> make(bool ends_at_fork, const void* watched);
+
+    // Explains why a handle has refused a call.
+    [[gnu::cold]] KVILT_DECL static std::unexpected<Error> refusal(const Lifetime* lifetime, Access access);
 
     bool is_open() const noexcept { return open_.is_open(); }
     const OpenFlag& flag() const noexcept { return open_; }
+    const AccessFlag& access() const noexcept { return access_; }
 
     KVILT_DECL static void add(const std::shared_ptr<Lifetime>& lifetime, Link& link) noexcept;
 
@@ -61,9 +74,13 @@ public:
     KVILT_DECL void end() noexcept;
 
     // Ends the lifetime of a leaked backend without releasing its leases.
-    void abandon() noexcept { open_.close(); }
+    void abandon() noexcept {
+        access_.close();
+        open_.close();
+    }
 
 private:
+    AccessFlag access_{}; // must be first
     OpenFlag open_{};
     SpinLock list_lock_{};
     Link* newest_ = nullptr;
@@ -92,6 +109,19 @@ public:
         return handle_is_closed();
     }
 
+    // Also fails with Errc::invalid_argument if the call would bypass a transaction, and with Errc::incompatible if the
+    // store belongs to another build of kvilt.
+    [[gnu::always_inline]] Result<void> check(Access access) const {
+        if (admits(access)) [[likely]]
+            return {};
+        return Lifetime::refusal(lifetime_.get(), access);
+    }
+    // Throws the error of check(access).
+    Backend& checked(Access access) const {
+        check(access).value();
+        return *backend_;
+    }
+
     Backend* get() const {
         if (!is_open()) [[unlikely]]
             throw_handle_is_closed();
@@ -106,6 +136,21 @@ public:
     const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }
 
 private:
+    [[gnu::always_inline]] bool admits(Access access) const {
+        if constexpr (HasAccessFlag<Backend>) {
+            if (lifetime_ != nullptr && lifetime_->access().is_clear()) [[likely]]
+                return true;
+            return admits_exactly(access);
+        } else { // a store without transactions still has migrations
+            return is_open() && (access != Access::write || Backend::provides.has(Capability::in_transaction) ||
+                                 RunningTransaction::admits(detail::identity_of(*backend_), access));
+        }
+    }
+    [[gnu::cold, gnu::noinline]] bool admits_exactly(Access access) const {
+        return lifetime_ != nullptr && lifetime_->access().is_of_this_build() && is_open() &&
+               RunningTransaction::admits(detail::identity_of(*backend_), access);
+    }
+
     Backend* backend_ = nullptr;
     std::shared_ptr<Lifetime> lifetime_{};
 };
@@ -191,16 +236,17 @@ class BackendOwner {
 public:
     BackendOwner() noexcept { open_.close(); }
     explicit BackendOwner(std::unique_ptr<Backend> backend)
-        : lifetime_(make_lifetime()), open_(lifetime_->flag()), backend_(backend.release()) {}
+        : lifetime_(begin_lifetime(*backend)), open_(lifetime_->flag()), backend_(backend.release()) {}
 
     // Borrows a backend, which must outlive this object. Handles created from this owner are closed along with it.
     explicit BackendOwner(Backend& borrowed)
-        : lifetime_(make_lifetime()), open_(lifetime_->flag()), backend_(&borrowed), owns_(false) {}
+        : lifetime_(begin_lifetime(borrowed)), open_(lifetime_->flag()), backend_(&borrowed), owns_(false) {}
 
     BackendOwner(BackendOwner&& other) noexcept
         : lifetime_(std::move(other.lifetime_)), open_(other.open_), backend_(std::exchange(other.backend_, nullptr)),
           creator_(other.creator_), owns_(other.owns_) {
         other.open_.close();
+        access_.take_over(other.access_);
     }
     BackendOwner& operator=(BackendOwner&& other) noexcept {
         if (this == &other) return *this;
@@ -209,6 +255,7 @@ public:
         backend_ = std::exchange(other.backend_, nullptr);
         open_ = other.open_;
         other.open_.close();
+        access_.take_over(other.access_);
         creator_ = other.creator_;
         owns_ = other.owns_;
         return *this;
@@ -219,11 +266,14 @@ public:
         return leaks_in_child ? open_.is_open() : backend_ != nullptr;
     }
 
-    // Fails with Errc::closed after close(), after a move, and in a forked child.
-    [[gnu::always_inline]] Result<void> check() const {
-        if (is_open()) [[likely]]
+    // Fails with Errc::closed after close(), after a move, and in a forked child. If the store has transactions, also
+    // fails as BackendRef::check(access) does.
+    [[gnu::always_inline]] Result<void> check(Access access = Access::other) const {
+        if (HasAccessFlag<Backend> ? access_.is_clear() : is_open()) [[likely]]
             return {};
-        return backend_ == nullptr ? store_is_closed() : CreatorProcess::inherited();
+        if constexpr (HasAccessFlag<Backend>)
+            if (admits_exactly(access)) return {};
+        return refusal(access);
     }
 
     // Null after close() and after a move.
@@ -244,9 +294,21 @@ public:
     }
 
 private:
-    static std::shared_ptr<Lifetime> make_lifetime() {
+    std::shared_ptr<Lifetime> begin_lifetime(const Backend& backend) {
         if constexpr (leaks_in_child) count_forks();
-        return Lifetime::make(leaks_in_child || Backend::provides.has(Capability::in_transaction));
+        const void* const watched = HasAccessFlag<Backend> ? detail::identity_of(backend) : nullptr;
+        if (watched != nullptr) access_.open(watched);
+        return Lifetime::make(leaks_in_child || Backend::provides.has(Capability::in_transaction), watched);
+    }
+
+    [[gnu::cold, gnu::noinline]] bool admits_exactly(Access access) const {
+        return access_.is_of_this_build() && is_open() &&
+               RunningTransaction::admits(detail::identity_of(*backend_), access);
+    }
+    [[gnu::cold, gnu::noinline]] std::unexpected<Error> refusal(Access access) const {
+        if (!access_.is_of_this_build()) return opened_by_other_build();
+        if (is_open()) return RunningTransaction::bypasses(access);
+        return backend_ == nullptr ? store_is_closed() : CreatorProcess::inherited();
     }
 
     void end_lifetime() noexcept {
@@ -267,11 +329,13 @@ private:
             return;
         }
         end_lifetime();
+        access_.close();
         open_.close();
         Backend* const backend = std::exchange(backend_, nullptr);
         if (owns_) delete backend;
     }
 
+    AccessFlag access_{}; // must be first
     std::shared_ptr<Lifetime> lifetime_{};
     OpenFlag open_{};
     Backend* backend_ = nullptr;

@@ -7,8 +7,9 @@
 
 namespace kvilt::detail {
 
-KVILT_DECL std::shared_ptr<Lifetime> Lifetime::make(bool ends_at_fork) {
+KVILT_DECL std::shared_ptr<Lifetime> Lifetime::make(bool ends_at_fork, const void* watched) {
     auto lifetime = std::make_shared<Lifetime>();
+    if (watched != nullptr) lifetime->access_.open(watched);
     if (ends_at_fork) lifetime->open_.close_at_fork();
     return lifetime;
 }
@@ -42,6 +43,17 @@ KVILT_DECL std::unexpected<Error> handle_is_closed() {
     return failure(Errc::closed, "use store",
                    "this handle was moved from, or its store was closed, or its transaction has ended, or it was "
                    "inherited through fork(); get a new one from an open store");
+}
+
+KVILT_DECL std::unexpected<Error> opened_by_other_build() {
+    return failure(Errc::incompatible, "use store",
+                   "the store was opened by a program or library with another release of kvilt, another standard "
+                   "library, or other _GLIBCXX_DEBUG or _GLIBCXX_USE_CXX11_ABI settings; build both the same way");
+}
+
+KVILT_DECL std::unexpected<Error> Lifetime::refusal(const Lifetime* lifetime, Access access) {
+    if (lifetime != nullptr && !lifetime->access_.is_of_this_build()) return opened_by_other_build();
+    return lifetime != nullptr && lifetime->is_open() ? RunningTransaction::bypasses(access) : handle_is_closed();
 }
 
 KVILT_DECL void throw_handle_is_closed() {

@@ -68,7 +68,7 @@ public:
         return monitor_.reported(commit_writes({.sync = options.sync || syncs_}));
     }
 
-    // See engine::OptimisticCommit. Must be called before the first read.
+    // See engine::OptimisticCommit. Only a call before the first read rules out conflicts.
     void hold_back_writers(LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
 
     // ---- writing

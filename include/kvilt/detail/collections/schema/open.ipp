@@ -27,10 +27,9 @@ KVILT_DECL Result<std::string> migrate_row(const void* store, const Definition& 
     if (program.migration == 0) return table.history->upgrade(stored);
     const detail::HookDeferral deferral;
     const detail::RunningTransaction running(store);
-    const unsigned refusals = running.refusals();
     Result<std::string> row = table.history->upgrade(stored, transaction);
     // If the function has ignored a refused write, publishing would erase the only copy of what it meant to move.
-    if (row && running.refusals() != refusals) KVILT_TRY(running.check_no_bypass(store));
+    if (row && running.has_refused()) return detail::RunningTransaction::bypasses(detail::Access::write);
     return row;
 }
 

@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/collections/schema/notes.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
 
 #include <functional>
 #include <map>
@@ -106,6 +107,8 @@ public:
                                    "that migration as a function without the transaction parameter");
             converted.clear();
             converted.reserve(value.capacity());
+            std::optional<detail::RunningConversion> running; // an upgrade's transaction already allows reads
+            if (transaction == nullptr) running.emplace(nullptr);
             KVILT_TRY(route->conversion->convert(value, converted, transaction));
             body = Bytes(converted).substr(tag_bytes);
             route = &onward_[static_cast<std::size_t>(route->conversion - program_->conversions.data())];

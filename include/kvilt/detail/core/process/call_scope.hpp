@@ -15,7 +15,7 @@
 
 namespace kvilt::detail {
 
-enum class ScopeKind : std::uint8_t { callback, transaction, transact_function, hook, hook_deferral };
+enum class ScopeKind : std::uint8_t { callback, transaction, transact_function, conversion, hook, hook_deferral };
 
 class ScopeEntry {
 public:
@@ -40,13 +40,24 @@ public:
     }
 
     [[gnu::noinline]] static bool exists(ScopeKind kind, const void* subject) noexcept {
+        return any_of(kind, subject, [](const Entry&) { return true; });
+    }
+
+protected:
+    using Entry = ScopeBlock::Entry;
+
+    Entry& own_entry() const noexcept { return block_->entries[index_]; }
+
+    // Calls matches(Entry&) for this thread's scopes of that kind and subject, until it returns true.
+    template <class Matches>
+    static bool any_of(ScopeKind kind, const void* subject, Matches matches) noexcept {
         const ThreadState& thread = ThreadState::current();
         first_used_ = &thread.scopes->used;
-        for (const ScopeBlock* block = thread.scopes; block != nullptr; block = block->next.load())
+        for (ScopeBlock* block = thread.scopes; block != nullptr; block = block->next.load())
             for (std::uint32_t used = block->used.load(std::memory_order_relaxed); used != 0; used &= used - 1) {
-                const ScopeBlock::Entry& entry = block->entries[std::countr_zero(used)];
+                Entry& entry = block->entries[std::countr_zero(used)];
                 if (entry.subject.load(std::memory_order_acquire) == subject &&
-                    entry.owner.load(std::memory_order_relaxed) == owner_of(thread, kind))
+                    entry.owner.load(std::memory_order_relaxed) == owner_of(thread, kind) && matches(entry))
                     return true;
             }
         return false;
@@ -55,7 +66,7 @@ public:
 private:
     static constexpr std::uint32_t has_next = 1U << 31; // stays set in a block that has overflowed; its entry is empty
     static constexpr std::atomic<std::uint32_t> unknown{1};
-    static inline constinit thread_local auto first_used_ = &unknown; // of the thread's first block; set by exists()
+    static inline constinit thread_local auto first_used_ = &unknown; // of the thread's first block; set by any_of()
 
     static std::uint64_t owner_of(const ThreadState& thread, ScopeKind kind) noexcept {
         return thread.id << 8 | static_cast<std::uint8_t>(kind);
@@ -85,7 +96,7 @@ private:
 
 // `subject` is usually the address of a store's backend.
 template <ScopeKind kind>
-class CallScope : ScopeEntry {
+class CallScope : protected ScopeEntry {
 public:
     explicit CallScope(const void* subject) : ScopeEntry(kind, subject) {}
 

@@ -7,7 +7,7 @@
 //
 //   1. Each module has a Beacon in the initial image of its thread-local storage, which any other module can locate.
 //   2. All modules use the state of the first one, in load order, whose beacon has the same signature as their own.
-//      Different releases of kvilt, which cannot share a store anyway, therefore stay apart.
+//      Different builds of kvilt, which cannot share a store anyway, therefore stay apart.
 //   3. That choice never changes, because new modules are appended to the list, and a module that contains kvilt is
 //      never unloaded. This also keeps valid the vtables, deleters and string literals that it leaves in a store.
 //   4. The state needs no constructor and has no destructor, so it is usable before and after main().
@@ -41,6 +41,9 @@ struct alignas(64) ScopeBlock {
     struct Entry {
         std::atomic<std::uint64_t> owner{0}; // the thread and the kind of scope, or 0
         std::atomic<const void*> subject{nullptr};
+        std::atomic<std::uintptr_t> frame{0}; // this field and the next two belong to RunningTransaction
+        std::atomic<bool> refused{false};
+        std::atomic<bool> interleaved{false};
     };
     std::atomic<std::uint32_t> used{0}; // one bit per entry
     std::atomic<ScopeBlock*> next{nullptr};
@@ -48,6 +51,11 @@ struct alignas(64) ScopeBlock {
 };
 
 struct Process {
+    struct alignas(64) Watch {
+        std::atomic<std::uint64_t> word{0};
+    };
+    static constexpr int watch_bits = 8;
+
     static Process& current() noexcept;
 
     std::uint32_t forks = 0;     // see fork_guard.hpp; changes only in a new child, which has one thread
@@ -59,6 +67,7 @@ struct Process {
     std::atomic<std::uint64_t> last_thread_id{0};     // see ThreadState
     std::atomic<std::uint64_t> thread_numbers[256]{}; // see ThreadNumber
     ScopeBlock scopes[128]{};                         // threads are assigned to these in turn
+    Watch watches[1 << watch_bits]{};                 // see AccessFlag
 };
 
 struct ThreadState {
@@ -77,15 +86,14 @@ struct ThreadState {
     cluster::ClientRequest* client_request = nullptr;
     DeferredHook* deferred_hooks = nullptr; // see HookDeferral
     unsigned hook_deferring_locks = 0;
-    unsigned refused_bypasses = 0; // see RunningTransaction
-    bool turned_away = false;      // see WriteGate
+    bool turned_away = false; // see WriteGate
 
 private:
     [[gnu::cold]] KVILT_DECL static ThreadState& find(ThreadState*& found) noexcept;
 };
 
 struct Beacon {
-    std::uint64_t signature[4];
+    std::uint64_t signature[3];
     Process* process;
     ThreadState& (*thread)() noexcept;
 };
@@ -107,15 +115,18 @@ struct [[gnu::visibility("hidden")]] ThisModule {
 
 #ifdef _LIBCPP_VERSION
     static constexpr std::uint64_t standard_library = 1;
+#elif defined(_GLIBCXX_DEBUG)
+    static constexpr std::uint64_t standard_library = 2 + _GLIBCXX_USE_CXX11_ABI;
 #else
-    static constexpr std::uint64_t standard_library = 0;
+    static constexpr std::uint64_t standard_library = 4 + _GLIBCXX_USE_CXX11_ABI;
 #endif
     static constexpr std::uint64_t release =
         (KVILT_VERSION_MAJOR * 1000 + KVILT_VERSION_MINOR) * 1000 + KVILT_VERSION_PATCH;
+    // Modules with the same value agree on the layout of kvilt's types. No macro of kvilt's own changes a layout.
+    static constexpr std::uint64_t build = release * 8 + standard_library;
 
     static inline constinit Process process{};
-    static constexpr Beacon initial_beacon{
-        {0x8f3a'd174'6c69'766b, 0x52c7'09be'e415'a69d, release, standard_library}, &process, &thread};
+    static constexpr Beacon initial_beacon{{0x8f3a'd174'6c69'766b, 0x52c7'09be'e415'a69d, build}, &process, &thread};
     static inline constinit thread_local Beacon beacon = initial_beacon;
 
 #if defined(__PIC__) && !defined(__PIE__)
