@@ -338,8 +338,8 @@ template <class S, class Function>
         running.reset();
         // To the transactions of other fibers, the commit is a write like any other.
         KVILT_TRY(detail::RunningTransaction::check_none(backend, "commit", "commit it afterwards"));
-        if (alone && interleaved)
-            state.backend.hold_back_writers(longest);             // no longer counts as alone since the snapshot
+        // A new turn makes the commit validate its reads against the other fiber's writes.
+        if (alone && interleaved) state.backend.hold_back_writers(longest);
         if (!alone) longest = std::max(longest, timer.elapsed()); // excludes the commit, which may wait for others
         KVILT_TRY_ASSIGN(committed, state.commit({.sync = options.sync}));
         if (committed) return outcome;

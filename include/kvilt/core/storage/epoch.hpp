@@ -51,8 +51,8 @@ class ShortPins {
 public:
     struct Slot {
         ReclaimEpoch epoch = 0;
-        std::ptrdiff_t vacant =
-            1; // 1 minus the number of pins, so that one instruction counts a pin and detects the first
+        // 1 minus the number of pins, so that one instruction counts a pin and detects the first.
+        std::ptrdiff_t vacant = 1;
     };
 
     Slot& enter(const typename Threads::template Atomic<ReclaimEpoch>& epoch) noexcept {
