@@ -11,6 +11,9 @@
 
 namespace edited_types {
 
+struct OnlyId {
+    int id = 0;
+};
 struct Named {
     int id = 0;
     std::string name{};

@@ -80,6 +80,41 @@ TEST_CASE("a renamed field is refused until a migration keeps or erases its valu
     }
 }
 
+TEST_CASE("a rename is noticed despite a new type or a release or tool in between") {
+    struct Text {
+        std::string centsText{};
+        int id = 0;
+        std::string name{};
+    };
+    InMemory store;
+    SUBCASE("another type in the same place, with a common word") {
+        struct Total {
+            int total_cents = 0;
+            int id = 0;
+        };
+        save(store, Text{"120"});
+        CHECK(advises(load<Total>(store), "`centsText` is gone and `total_cents` is new"));
+        CHECK(load<Total>(store, migration<1>(dropped("centsText"))));
+    }
+    SUBCASE("another type with a related name, at once or later") {
+        save(store, Cents{1, "ann", 120});
+        CHECK(advises(load<Text>(store), "a function from the old type"));
+        CHECK(load<Named>(store));
+        CHECK(advises(load<Text>(store), "`cents` is gone and `centsText` is new"));
+    }
+    SUBCASE("the same type and place in a later release") {
+        save(store, Holder<std::string>{1, "ann"});
+        CHECK(load<OnlyId>(store));
+        CHECK(advises(load<Named>(store), R"(renamed("value", "name"))"));
+        CHECK(load<Named>(store, migration<1>(renamed("value", "name"))).value().name == "ann");
+    }
+    SUBCASE("after a tool") {
+        save(store, Cents{1, "ann", 120});
+        CHECK(load<OnlyId>(store));
+        CHECK(advises(load<Balance>(store), R"(renamed("cents", "balance"))"));
+    }
+}
+
 TEST_CASE("edits follow a field whose name changes or is reused") {
     InMemory store;
     save(store, Cents{1, "ann", 120});

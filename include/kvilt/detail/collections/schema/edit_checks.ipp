@@ -120,6 +120,39 @@ inline int likeness(const typed::SchemaPart& gone, const typed::SchemaNode* owne
     return has_moved || fit_of(now, old) != Fit::unreadable || (is_quantity(gone) && is_quantity(added.part));
 }
 
+// Turns both `zip_code` and `zipCode` into "_zip_code_".
+inline std::string words_of(std::string_view name) {
+    std::string words = "_";
+    bool follows_lower = false;
+    for (const char c : name) {
+        const bool is_upper = c >= 'A' && c <= 'Z';
+        if (is_upper && follows_lower) words += '_';
+        words += is_upper ? static_cast<char>(c - 'A' + 'a') : c;
+        follows_lower = c >= 'a' && c <= 'z';
+    }
+    return words + '_';
+}
+
+inline bool are_related_names(std::string_view a, std::string_view b) {
+    return words_of(a).contains(words_of(b)) || words_of(b).contains(words_of(a));
+}
+
+// Ignores short words, such as "is" and "at".
+inline bool share_word(std::string_view a, std::string_view b) {
+    const std::string words = words_of(a);
+    for (std::size_t at = 0, end = 0; (end = words.find('_', at + 1)) != std::string::npos; at = end)
+        if (end - at > 3 && words_of(b).contains(words.substr(at, end - at + 1))) return true;
+    return false;
+}
+
+// Whether `added` is declared where `gone`, an element of from.parts, used to be.
+inline bool takes_place(const typed::SchemaNode& from, const typed::SchemaPart& gone, const Place& added) {
+    const auto position = static_cast<std::size_t>(&gone - from.parts.data());
+    KVILT_ASSERT(position < from.parts.size());
+    if (position == 0 || added.position == 0) return position == added.position;
+    return from.parts[position - 1].name == added.owner->parts[added.position - 1].name;
+}
+
 // Compares one type that the program reads with the values that reach it. The type is the row type, or the parameter
 // type of a conversion.
 class EditChecker {
@@ -127,26 +160,29 @@ public:
     EditChecker(const CatalogueEntry& entry, const Declaration& program, Stage stage, Outline type)
         : entry_(entry), program_(program), stage_(stage), type_(std::move(type)) {}
 
-    // Looks at the recorded schemas from the newest back to one that the type merely extends. A field that is missing
-    // from that schema was removed on its own, so a field that is added now is not its new name. With `doubts`, it
-    // looks further, because that schema may belong to a tool that reads only some of the fields.
+    // Looks at the recorded schemas, newest first. Once it has passed one that the type merely extends, the missing
+    // fields were removed on their own, and it takes stronger evidence to suspect a rename. That does not apply with
+    // `doubts`, or if the schema lacks older fields that the type has: it then belongs to a tool or another branch.
     Result<void> check_fields(const CatalogueEntry& stored, bool doubts) {
         const std::string_view text = type_.tree.root().text;
         if (stored.find_schema(text, stage_.first) != stored.schemas.size()) return {};
         for (std::size_t n = 0; n < stored.schemas.size(); ++n)
-            if (entry_.schemas[n].stage() == stage_) mark_known(stored.schemas[n].shape);
+            if (entry_.schemas[n].stage() == stage_) known_.merge(fields_in(stored.schemas[n].shape));
+        bool was_removed = false;
         for (std::size_t n = stored.schemas.size(); n-- > 0;) {
             const CatalogueSchema& schema = entry_.schemas[n];
             if (schema.stage() != stage_ || schema.state == SchemaState::retired) continue;
-            if (!doubts && fit_of(schema.shape, text) == Fit::lossless) break;
-            KVILT_TRY(check_fields(schema.shape));
+            if (fit_of(schema.shape, text) != Fit::lossless)
+                KVILT_TRY(check_fields(schema.shape, was_removed));
+            else
+                was_removed |= !doubts && fields_in(schema.shape).size() == known_.size();
         }
         return {};
     }
 
-    Result<void> check_fields(const std::string& shape) {
+    Result<void> check_fields(const std::string& shape, bool was_removed = false) {
         KVILT_TRY_ASSIGN(older, Outline::of(shape));
-        mark_known(shape);
+        known_.merge(fields_in(shape));
         std::string renames;
         std::string drops;
         std::string changes;
@@ -156,7 +192,7 @@ public:
             for (const typed::SchemaPart& gone : from->parts) {
                 const std::string path = (outer.empty() ? outer : outer + '.') + std::string(gone.name);
                 if (type_.field(to, gone.name) != nullptr || program_.drops(path, stage_.first)) continue;
-                const Place* const successor = successor_of(gone, to);
+                const Place* const successor = successor_of(*from, gone, to, was_removed);
                 if (successor == nullptr) continue;
                 known_.insert(successor->path);
                 std::string added = successor->path;
@@ -215,20 +251,36 @@ private:
         return {};
     }
 
-    void mark_known(const std::string& shape) {
+    // Returns the paths of the type's fields that `shape` has too.
+    std::set<std::string> fields_in(const std::string& shape) {
+        std::set<std::string> paths;
         const auto older = typed::SchemaTree::parse(shape);
-        if (!older) return;
+        if (!older) return paths;
         for (const auto& [from, to] : typed::SchemaResolver::match(*older, type_.tree))
             for (const typed::SchemaPart& part : from->parts)
-                if (const Place* const field = type_.field(to, part.name)) known_.insert(field->path);
+                if (const Place* const field = type_.field(to, part.name)) paths.insert(field->path);
+        return paths;
     }
 
-    const Place* successor_of(const typed::SchemaPart& gone, const typed::SchemaNode* owner) const {
+    // Weighs the types, names and positions of two fields. 0 means that nothing suggests a rename.
+    static int evidence(const typed::SchemaNode& from, const typed::SchemaPart& gone, const typed::SchemaNode* owner,
+                        const Place& added, bool was_removed) {
+        const int like = likeness(gone, owner, added);
+        if (added.owner != owner) return was_removed ? 0 : 2 * like;
+        if (are_related_names(gone.name, added.part.name)) return 8 + like;
+        const bool is_in_place = takes_place(from, gone, added);
+        if (is_in_place && share_word(gone.name, added.part.name)) return 8 + like;
+        if (was_removed) return is_in_place && like >= 2;
+        return like == 0 ? 0 : 2 * like + is_in_place;
+    }
+
+    const Place* successor_of(const typed::SchemaNode& from, const typed::SchemaPart& gone,
+                              const typed::SchemaNode* owner, bool was_removed) const {
         const Place* best = nullptr;
         int best_likeness = 0;
         for (const Place& place : type_.places) {
             if (place.owner == nullptr || known_.contains(place.path)) continue;
-            const int like = likeness(gone, owner, place);
+            const int like = evidence(from, gone, owner, place, was_removed);
             if (like > best_likeness) best = &place;
             best_likeness = std::max(best_likeness, like);
         }
