@@ -48,10 +48,32 @@ public:
         check_plain_store_within_terminator();
         check_store_of_0_6();
         check_forgotten_layout();
+        check_nested_prefixes();
         CHECK(Store::open({.endpoints = endpoints_, .prefix = "shop#kvilt:keys/"}).error() == Errc::invalid_option);
     }
 
 private:
+    bool is_refused(const std::string& prefix, KeyLayout layout = KeyLayout::automatic) const {
+        const auto store =
+            Store::open({.endpoints = endpoints_, .prefix = prefix, .call_time_max = patience, .key_layout = layout});
+        return !store && store.error() == Errc::incompatible;
+    }
+
+    void check_nested_prefixes() const {
+        Store outer = open("firm/");
+        CHECK(is_refused("firm/eu/"));
+        open("firm/eu/", KeyLayout::terminated).put("a", "1").value();
+        CHECK(keys_of(outer).empty());
+
+        open("").put("firm/us/a", "1").value(); // an existing store still opens
+        CHECK(open("firm/us/").get("a").value() == "1");
+        const auto listed = collections::StoreKeys<Store>::visit(outer, all(), [](Bytes) { return Visit::more; });
+        CHECK((!listed && listed.error().subject.contains("firm/us/")));
+
+        open("club/eu/").put("a", "1").value();
+        if constexpr (Store::template has<Capability::ordered_keys>) CHECK(is_refused("club/"));
+    }
+
     void check_new_stores(const std::string& first_prefix, const std::string& second_prefix) const {
         CAPTURE(first_prefix);
         Store first = open(first_prefix);
@@ -84,8 +106,12 @@ private:
     void check_forgotten_layout() const {
         for (const char* prefix : {"dock/", "pier"}) open(prefix, KeyLayout::terminated).put("a", "1").value();
         CHECK(open("pier").get("a").value() == "1");
-        const auto automatic = Store::open({.endpoints = endpoints_, .prefix = "dock/", .call_time_max = patience});
-        CHECK((!automatic && automatic.error() == Errc::incompatible));
+        CHECK(is_refused("dock/"));
+        CHECK(is_refused("dock/", KeyLayout::plain));
+        open("quay/").put("a", "1").value();
+        CHECK(is_refused("quay/", KeyLayout::terminated));
+        open("").put("quay/#kvilt:keys/a", "2").value(); // converted with kvilt 0.14
+        CHECK(open("quay/", KeyLayout::terminated).get("a").value() == "2");
         CHECK(open("dock/", KeyLayout::terminated).get("a").value() == "1");
     }
 

@@ -30,6 +30,9 @@ struct Credentials {
 };
 
 /// Determines how the `.prefix` option and a key are combined into the key's name on the server.
+///
+/// `open()` fails with `Errc::incompatible` if the store was created with another layout and has no keys in this one,
+/// or if `automatic` would create a plain store that overlaps another, as `app/eu/` overlaps `app/`.
 enum class KeyLayout : std::uint8_t {
     /// Uses `plain` if the prefix is empty, if it ends with `/` or `:`, or if the store already has keys in the plain
     /// layout. Otherwise uses `terminated`. The first `open()` records the choice on the server. If the prefix calls

@@ -177,7 +177,7 @@ TEST_CASE("etcd stores with similar prefixes do not see or erase each other's ke
     }
 
     Config outer = checks.open("app/");
-    Config inner = checks.open("app/eu/");
+    Config inner = checks.open("app/eu/", remote::KeyLayout::plain);
     inner.put("a", "1").value();
     CHECK(outer.erase_range(all()).error() == Errc::incompatible); // both are plain, so "eu/a" may belong to either
     CHECK(inner.get("a").value() == "1");

@@ -137,7 +137,8 @@ TEST_CASE("a copy waits for replicas to acknowledge its puts and erases") {
 
 TEST_CASE("a store opens only if it knows its key layout") {
     // Each call of GET takes the next of `layouts`, and then finds nothing.
-    const auto open = [](std::vector<std::string> layouts, const std::string& scan, const std::string& set) {
+    const auto open = [](std::vector<std::string> layouts, const std::string& scan, const std::string& set,
+                         const char* prefix = "shop") {
         std::atomic<std::size_t> gets = 0;
         PretendedServer server([&](const std::string& command) {
             if (command != "GET") return command == "SCAN" ? scan : set;
@@ -145,7 +146,7 @@ TEST_CASE("a store opens only if it knows its key layout") {
             return n < layouts.size() ? layouts[n] : "$-1\r\n";
         });
         const auto store = assemble<remote::Redis>::open(
-            {.endpoints = {server.endpoint}, .prefix = "shop", .call_time_max = patience});
+            {.endpoints = {server.endpoint}, .prefix = prefix, .call_time_max = patience});
         return store ? Result<void>() : std::unexpected(store.error());
     };
     const std::string no_keys = "*2\r\n$1\r\n0\r\n*0\r\n";
@@ -155,6 +156,7 @@ TEST_CASE("a store opens only if it knows its key layout") {
     CHECK(unlisted.os_code == EACCES);
     CHECK(unlisted.subject.contains("set .key_layout"));
     CHECK(open({}, no_keys, "-ERR broken\r\n").error() == Errc::io);
+    CHECK(!open({"-ERR broken\r\n"}, no_keys, "+OK\r\n", "shop/"));
 
     // The connection is lost while the layout is being recorded, so the client reads it back.
     CHECK(open({"$-1\r\n", "$10\r\nterminated\r\n"}, no_keys, ""));

@@ -9,6 +9,9 @@
 //   2. The first open() records the layout with a compare-and-set, so all clients agree on it, even while the store is
 //      empty.
 //   3. A store that already has plain keys stays plain. Opening never moves or hides its data.
+//   4. Plain stores with nested prefixes cannot tell their keys apart. open() refuses to create such a store by
+//   default,
+//      and a listing of the outer store fails when it reaches the inner store's layout record.
 // docs/formats/remote.md
 #pragma once
 
@@ -58,6 +61,18 @@ struct KeyPrefix {
         return 0;
     }
 
+    // Whether `key` is the layout record of a store with a longer prefix.
+    static bool is_nested_record(Bytes key) noexcept { return key != layout_key && key.ends_with(layout_key); }
+
+    // The error for a listing that has found such a record with the value `plain_layout`.
+    [[gnu::cold]] std::unexpected<Error> overlap_error(Bytes record) const {
+        record.remove_suffix(layout_key.size());
+        return failure(Errc::incompatible, "scan",
+                       "the range contains the store with the prefix \"" + bytes + std::string(record) +
+                           "\": read smaller ranges, or open this store with .key_layout = KeyLayout::plain to read "
+                           "the keys of both");
+    }
+
     // Fails with Errc::invalid_argument if the key's name on the server is reserved for another store.
     Result<void> check_owns(Bytes key) const {
         if (!shared || owns(key)) [[likely]]
@@ -86,13 +101,15 @@ inline Result<void> check_prefix(Bytes prefix) {
 //
 // `Backend` reads and writes under the unmodified prefix. `List` is called as list(visit); it calls visit(Bytes key)
 // for each name under that prefix, in any order, until visit returns Visit::stop, and returns a Result<void>.
-template <class Backend, class List>
+// `Move` is called as move(KeyPrefix), and makes the backend use that prefix.
+template <class Backend, class List, class Move>
 class LayoutChooser {
 public:
-    LayoutChooser(Backend& backend, List list) : backend_(backend), list_(std::move(list)) {}
+    LayoutChooser(Backend& backend, List list, Move move)
+        : backend_(backend), list_(std::move(list)), move_(std::move(move)) {}
 
-    // Costs one read. The first call for a store adds one write and, unless the prefix ends with '/' or ':', lists the
-    // keys under the prefix.
+    // Costs one read. The first call for a store adds one write and a read per separator in the prefix. It may list the
+    // keys under the prefix, as does any call whose layout differs from the record.
     Result<KeyPrefix> choose(const std::string& prefix, KeyLayout wanted) {
         const bool automatic = wanted == KeyLayout::automatic;
         const auto result = [&](Bytes layout) {
@@ -107,19 +124,75 @@ public:
         }
         const Bytes layout = wanted == KeyLayout::terminated ? terminated_layout : plain_layout;
         if (prefix.empty()) return result(layout);
-        // Ignore a failure to read or write the layout record. The options determine the layout, so the record only
-        // informs other stores and clients.
-        const auto recorded = read(layout_key);
-        if (recorded && !*recorded) static_cast<void>(record(layout));
-        // Following the record could hide keys too, because kvilt 0.14 wrote plain ones in this case (invariant 3).
-        if (automatic && recorded && *recorded == terminated_layout)
-            return failure(Errc::incompatible, "open store",
-                           "the store was created with .key_layout = KeyLayout::terminated: set that option in this "
-                           "client too, or KeyLayout::plain to reach keys that were written without it");
+        KVILT_TRY(confirm(prefix, layout, automatic));
         return result(layout);
     }
 
 private:
+    // Compares a layout that follows from the options with the record, or records it.
+    Result<void> confirm(const std::string& prefix, Bytes layout, bool automatic) {
+        KVILT_TRY_ASSIGN(recorded, unless_denied(read(layout_key), {std::string(layout)}));
+        if (!recorded) {
+            if (automatic) KVILT_TRY(check_no_overlap(prefix));
+            if (record(layout) != false) return {}; // a store that takes no writes must still be readable
+            KVILT_TRY_ASSIGN(meanwhile, read(layout_key));
+            recorded = std::move(meanwhile);
+        }
+        if (!recorded || *recorded == layout) return {};
+        // kvilt 0.14 ignored the record in this case, so the store may have keys in both layouts (invariant 3).
+        KVILT_TRY_ASSIGN(is_used, automatic ? Result<bool>(false) : unless_denied(has_keys(prefix, layout), true));
+        if (is_used) return {};
+        return failure(Errc::incompatible, "open store",
+                       "the store was created with .key_layout = KeyLayout::" + *recorded +
+                           ": set that option in this client too, or " +
+                           (automatic ? "KeyLayout::plain to reach keys that were written without it"
+                                      : "copy the store to a new prefix to change its layout"));
+    }
+
+    // A user whose permissions rule out a check can still open the store.
+    template <class T>
+    static Result<T> unless_denied(Result<T> result, T assumed) {
+        if (!result && result.error().os_code == EACCES) return assumed;
+        return result;
+    }
+
+    Result<bool> has_keys(const std::string& prefix, Bytes layout) {
+        const KeyPrefix plain{prefix, true};
+        bool found = false;
+        KVILT_TRY(list_([&](Bytes key) {
+            found = layout == plain_layout ? plain.owns(key) : key.starts_with(prefix_terminator);
+            return found ? Visit::stop : Visit::more;
+        }));
+        return found;
+    }
+
+    // Enforces invariant 4 for a store that has no record. One that has keys already must still open.
+    Result<void> check_no_overlap(const std::string& prefix) {
+        std::set<std::string, std::less<>> others;
+        for (std::size_t size = 1; size < prefix.size(); ++size)
+            if (prefix[size - 1] == '/' || prefix[size - 1] == ':') others.emplace(prefix, 0, size);
+        if constexpr (Provides<Backend, Capability::ordered_keys>) { // Redis would have to list the whole server
+            const Result<void> listed = list_([&](Bytes key) {
+                if (KeyPrefix::is_nested_record(key))
+                    others.insert(prefix + std::string(key.substr(0, key.size() - layout_key.size())));
+                return Visit::more;
+            });
+            if (!listed && listed.error().os_code != EACCES) return listed;
+        }
+        for (const std::string& other : others) {
+            move_(KeyPrefix{other});
+            KVILT_TRY_ASSIGN(layout, unless_denied(read(layout_key), {}));
+            move_(KeyPrefix{prefix});
+            if (layout != plain_layout) continue;
+            KVILT_TRY_ASSIGN(detected, unless_denied(detect(prefix), plain_layout));
+            if (detected == plain_layout) return {};
+            return failure(Errc::incompatible, "open store",
+                           "the keys of \"" + prefix + "\" would mix with those of the store \"" + other +
+                               "\": set .key_layout = KeyLayout::terminated, or choose another prefix");
+        }
+        return {};
+    }
+
     Result<std::string> find_or_record(const std::string& prefix) {
         for (;;) {
             KVILT_TRY_ASSIGN(recorded, read(layout_key));
@@ -179,6 +252,7 @@ private:
 
     Backend& backend_;
     List list_;
+    Move move_;
 };
 
 } // namespace kvilt::remote

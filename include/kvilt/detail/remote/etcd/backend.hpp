@@ -56,8 +56,9 @@ public:
         KVILT_TRY_ASSIGN(client, Client::open(options));
         auto backend = std::make_unique<Backend>(options, std::move(client));
         const auto list = [&](auto visit) { return backend->keys_.for_each_name(all(), visit); };
-        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*backend, list).choose(options.prefix, options.key_layout));
-        backend->keys_.set_prefix(std::move(prefix));
+        const auto use = [&](KeyPrefix next) { backend->keys_.set_prefix(std::move(next)); };
+        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*backend, list, use).choose(options.prefix, options.key_layout));
+        use(std::move(prefix));
         return backend;
     }
     Backend(const Options& options, std::unique_ptr<Client> client) : keys_(options, std::move(client)) {}

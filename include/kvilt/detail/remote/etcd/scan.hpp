@@ -72,7 +72,11 @@ private:
         while (status_) {
             while (page_ != nullptr && page_->at < page_->entries.size()) {
                 current_ = page_->entries[page_->at++];
-                if (!keys_->owns(key())) continue;
+                if (!keys_->owns(key())) {
+                    if (!KeyPrefix::is_nested_record(key()) || value() != plain_layout) continue;
+                    status_ = KeyPrefix{keys_->prefix()}.overlap_error(key());
+                    return false;
+                }
                 const Deadline deadline = deadline_of(current_.lease);
                 at_->note(current_, key(), deadline);
                 if (deadline > at_->now) return true;

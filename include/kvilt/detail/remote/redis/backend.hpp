@@ -53,8 +53,9 @@ public:
         KVILT_TRY_ASSIGN(client, Client::open(options));
         std::unique_ptr<Backend> backend(new Backend(options, std::move(client)));
         const auto list = [&](auto visit) { return KeyList(*backend->client_, options.prefix).for_each(visit); };
-        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*backend, list).choose(options.prefix, options.key_layout));
-        backend->prefix_ = std::move(prefix);
+        const auto use = [&](KeyPrefix next) { backend->prefix_ = std::move(next); };
+        KVILT_TRY_ASSIGN(prefix, LayoutChooser(*backend, list, use).choose(options.prefix, options.key_layout));
+        use(std::move(prefix));
         return backend;
     }
 
@@ -196,8 +197,21 @@ public:
     template <class Visitor>
     Result<void> for_each_key(Visitor visit) const {
         KVILT_TRY(check_connected_here(creator_));
-        const auto visit_own = [&](Bytes key) { return prefix_.owns(key) ? visit(key) : Visit::more; };
-        return KeyList(*client_, prefix_.bytes).for_each(visit_own);
+        std::vector<std::string> records; // of stores with longer prefixes
+        const auto visit_own = [&](Bytes key) {
+            if (prefix_.owns(key)) return visit(key);
+            if (KeyPrefix::is_nested_record(key)) records.emplace_back(key);
+            return Visit::more;
+        };
+        KVILT_TRY(KeyList(*client_, prefix_.bytes).for_each(visit_own));
+        for (const std::string& record : records) {
+            const std::string name = prefix_.bytes + record;
+            Request request{.reply_type = ReplyType::value, .slot = slot_of(name)};
+            CommandWriter(request.text, 2).add("GET").add(name);
+            KVILT_TRY_ASSIGN(answer, client_->call("list keys", request));
+            if (answer->reply().text == plain_layout) return prefix_.overlap_error(record);
+        }
+        return {};
     }
 
     // Always reads from the primary, regardless of the consistency level.
