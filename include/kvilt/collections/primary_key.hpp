@@ -53,7 +53,8 @@ struct PrimaryKey {
 ///     using Issues = kvilt::Table<Issue, kvilt::PrimaryKey<&Issue::id>, kvilt::AutoIncrement>;
 ///
 /// The primary key must be a single integer field, and the store must be one that supports indexes. You can add this
-/// argument to a table that already has rows; the sequence then continues after the largest id.
+/// argument to a table that already has rows; the sequence then continues after the largest id. From then on,
+/// programs that omit it maintain the sequence too, and their batches and bulk loads fail with `Errc::incompatible`.
 struct AutoIncrement {};
 
 } // namespace kvilt

@@ -324,7 +324,7 @@ public:
     [[nodiscard]] Result<void> erase(const Query<Source, Entry, Keys, named>& rows, const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
-        if constexpr (has_sequence) KVILT_TRY(catch_up_sequence());
+        KVILT_TRY(catch_up_sequence());
         KVILT_TRY(
             this->abort_on_error(collections::QueryEraser<S>(*backend_, *collection_)
                                      .erase(rows, options, indexes(), [this](const Row& row) { return key_of(row); })));
@@ -342,7 +342,7 @@ public:
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
-        if constexpr (has_sequence) KVILT_TRY(catch_up_sequence());
+        KVILT_TRY(catch_up_sequence());
         KVILT_TRY(this->write(
             [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, options); }));
         return this->honor_sync(options);
@@ -654,6 +654,7 @@ private:
     static Result<collections::Declaration> describe(std::string_view name) {
         KVILT_TRY_ASSIGN(program, Indexes::template declare<Row, Key>(name));
         typed::Part<Row>::shape(program.type);
+        program.has_sequence = has_sequence;
         return program;
     }
 
@@ -761,8 +762,14 @@ private:
 
     // Must precede a range erase or a bulk load: see IdSequence.
     Result<void> catch_up_sequence(Bytes row_key = {}) {
-        return this->write(
-            [&](const Definition& current) { return indexes().sequence_in(*backend_, current).catch_up(row_key); });
+        if constexpr (has_sequence || (sizeof...(sort) == 0 && std::integral<Id> && collections::CommitsRows<Backend> &&
+                                       Provides<Backend, Capability::ordered_keys>))
+            return this->write([&](const Definition& current) -> Result<void> {
+                if (!has_sequence && !current.has_unknown_sequence) return {};
+                return collections::IdSequence<Backend>(*backend_, *collection_, current).catch_up(row_key);
+            });
+        else
+            return {};
     }
 
     WriteResult erase_row(const std::optional<std::string>& key, const EraseOptions& options) {

@@ -79,6 +79,30 @@ TEST_CASE("the sequence passes ids that were chosen explicitly even if their row
     CHECK(tickets.insert({}).value() == 51);
 }
 
+TEST_CASE("a program without AutoIncrement maintains the sequence") {
+    collections_test::World world;
+    auto store = world.open<SharedTree>();
+    auto plain = Plain::open(store, "tickets").value();
+    plain.put({5}).value();
+    auto tickets = Tickets::open(store, "tickets").value();
+    plain.clear().value();
+    CHECK(tickets.insert({}).value() == 6);
+    plain.put({10}).value();
+    plain.erase(10).value();
+    CHECK(tickets.insert({}).value() == 11);
+    transact(store, [&](auto& t) {
+        t.in(plain).put({20});
+        t.in(plain).clear().value();
+    }).value();
+    CHECK(tickets.insert({}).value() == 21);
+    Batch batch;
+    batch.in(plain).put({30});
+    CHECK(error_of(store.apply(batch)) == Errc::incompatible);
+    BulkLoad load(store);
+    load.in(plain).put({30});
+    CHECK(error_of(load.commit()) == Errc::incompatible);
+}
+
 TEST_CASE("the sequence outlives rows that expire") {
     using namespace std::chrono_literals;
     ManualClock clock;

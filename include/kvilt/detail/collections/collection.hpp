@@ -85,6 +85,8 @@ struct Definition {
     CatalogueEntry entry{};
     std::shared_ptr<const SchemaHistory> history{};
     std::vector<UnknownIndex> unknown_indexes{};
+    bool has_unknown_sequence = false;  // only other programs declare AutoIncrement
+    bool has_unknown_entries = false;   // there are unknown indexes or an unknown sequence
     std::optional<Error> write_error{}; // set if the program may not write
     std::uint32_t tag = 0;
     bool is_tagged = false;

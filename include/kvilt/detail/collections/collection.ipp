@@ -212,8 +212,13 @@ KVILT_DECL Result<void> Collection::check_index(std::size_t position) const {
 KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, Kind kind,
                                                            detail::BatchCompletion complete_rows) const {
     return write([&](const Definition& current) -> Result<const Definition*> {
-        if (!current.unknown_indexes.empty() || (kind == Kind::put && current.has_unknown_fields))
+        if (current.has_unknown_entries || (kind == Kind::put && current.has_unknown_fields)) {
+            if (current.has_unknown_sequence)
+                return failure(Errc::incompatible, "write",
+                               "another program uses this table with kvilt::AutoIncrement, and a batch cannot maintain "
+                               "the sequence: use kvilt::transact(), or declare kvilt::AutoIncrement for a bulk load");
             batch.set_completion(complete_rows);
+        }
         batch.require(current.fence);
         return &current;
     });
@@ -311,6 +316,8 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
         next.unknown_indexes.push_back({index, row_prefix(index.number, table_marker),
                                         std::make_shared<const typed::SchemaTree>(std::move(members))});
     }
+    next.has_unknown_sequence = !program_->has_sequence && program_->maintains_indexes && has_sequence_note(entry);
+    next.has_unknown_entries = next.has_unknown_sequence || !next.unknown_indexes.empty();
     return {};
 }
 

@@ -37,7 +37,7 @@ namespace kvilt::collections {
 //      only other programs declare. The fence rejects a write that was prepared for an older set of indexes.
 //   5. A row and its entries have the same TTL deadline, so they expire together.
 //
-// If `has_sequence` is set, the same commit also maintains the table's IdSequence.
+// If any program declares AutoIncrement, the same commit also maintains the table's IdSequence.
 //
 // Thread-safe. The Table keeps the Collection alive.
 template <class Row, bool has_sequence, class... Indexes>
@@ -63,7 +63,7 @@ public:
     // Whether writes must maintain index entries, including those of indexes that only other programs declare, or a
     // sequence.
     static bool has_entries(const Definition& current) noexcept {
-        return count != 0 || has_sequence || !current.unknown_indexes.empty();
+        return count != 0 || has_sequence || current.has_unknown_entries;
     }
 
     // Like change_value(), but also updates the index entries. Starts over if another writer changes the row or claims
@@ -100,8 +100,13 @@ public:
                     changes.add(table_->indexes()[n], before[n], after[n]);
                 else
                     KVILT_TRY(commit.change_entry(current.entry, table_->indexes()[n], before[n], after[n]));
-            KVILT_TRY(changes.add_unknown(current, stored, row ? std::optional<Bytes>(encoded) : std::nullopt,
-                                          Bytes(key).substr(rows().size())));
+            std::optional<IdSequence<Backend>> unknown_sequence;
+            if (current.has_unknown_entries) [[unlikely]] {
+                KVILT_TRY(changes.add_unknown(current, stored, row ? std::optional<Bytes>(encoded) : std::nullopt,
+                                              Bytes(key).substr(rows().size())));
+                if (current.has_unknown_sequence)
+                    KVILT_TRY(unknown_sequence.emplace(backend, *table_, current).raise(commit, key));
+            }
             for (const auto& one : changes.list)
                 KVILT_TRY(commit.change_entry(current.entry, *one.index, one.before, one.after));
             [[maybe_unused]] auto sequence = sequence_in(backend, current);

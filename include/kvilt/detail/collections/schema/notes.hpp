@@ -22,6 +22,7 @@ inline constexpr std::string_view defaults_note = "#defaults";
 inline constexpr std::string_view enumerators_note = "#enumerators";
 inline constexpr std::string_view key_enumerators_note = "#key";
 inline constexpr std::string_view migration_note = "#migration";
+inline constexpr std::string_view sequence_note = "#sequence";
 
 using Enumerators = std::vector<typed::Enumerator>;
 
@@ -81,6 +82,9 @@ struct EnumConflict {
 // Returns program.type.defaults, with the recorded defaults in place of the program's own.
 [[gnu::cold]] KVILT_DECL std::vector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
                                                                                   const Declaration& program);
+
+// Whether any program has opened the table with AutoIncrement.
+[[gnu::cold]] KVILT_DECL bool has_sequence_note(const CatalogueEntry& entry) noexcept;
 
 // Appends the notes that `entry` lacks. It must contain the program's schema.
 [[gnu::cold]] KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& program);

@@ -301,6 +301,12 @@ KVILT_DECL CatalogueDefault note_for(const Conversion& migration) {
     return note;
 }
 
+KVILT_DECL bool has_sequence_note(const CatalogueEntry& entry) noexcept {
+    for (const CatalogueDefault& note : entry.defaults)
+        if (note.field == sequence_note) return true;
+    return false;
+}
+
 KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& program) {
     KVILT_ASSERT(entry.find_schema(program.type.text, program.migration) != entry.schemas.size());
     const Stage stage = entry.stage();
@@ -332,6 +338,7 @@ KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& prog
             is_new &= note.field != migration_note || note.migration != migration.number;
         if (is_new) entry.defaults.push_back(note_for(migration));
     }
+    if (program.has_sequence && !has_sequence_note(entry)) entry.defaults.push_back({0, std::string(sequence_note)});
     return {};
 }
 
