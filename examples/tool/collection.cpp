@@ -50,6 +50,7 @@ kvilt::Result<std::vector<Collection>> Collection::all_of(const Store& store) {
         one.kind = entry.kind;
         one.key = entry.key;
         one.prefix = catalogue::rows_of(entry);
+        if (catalogue::has_sequence_note(entry)) one.sequence_key = catalogue::sequence_key(entry.number);
         one.is_migrating = entry.staging != 0;
         std::erase_if(entry.schemas,
                       [](const auto& schema) { return schema.state == catalogue::SchemaState::retired; });

@@ -10,6 +10,9 @@ namespace tool {
 
 struct Json;
 
+// The JSON field that holds a row's expiry time, in microseconds since 1970. No field of a struct has this name.
+inline constexpr std::string_view expiry_field = "@expires_at";
+
 struct IndexOfTable {
     std::string members; // the schema of the indexed fields
     bool unique = false;
@@ -38,7 +41,8 @@ public:
     std::string value{};
     std::vector<std::string> older_values{}; // earlier schemas that some rows may still have
     std::vector<IndexOfTable> indexes{};
-    std::string prefix{}; // the key prefix of the rows
+    std::string prefix{};       // the key prefix of the rows
+    std::string sequence_key{}; // empty unless the table has AutoIncrement
     bool is_migrating = false;
     bool has_other_fields = false; // rows may have fields that `value` lacks
 

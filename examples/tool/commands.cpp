@@ -16,16 +16,17 @@ namespace tool {
 namespace {
 
 using kvilt::Bytes;
+using kvilt::Cell;
 using kvilt::Errc;
 using kvilt::Range;
 using kvilt::Result;
 
-// Calls visit(key, value) for each entry, stopping if it returns false or an error.
+// Calls visit(key, cell) for each entry, stopping if it returns false or an error.
 template <class Visit>
 Result<void> for_each(const Store& store, Range range, Visit visit) {
     const auto cursor = store.scan(std::move(range));
     while (cursor->next()) {
-        KVILT_TRY_ASSIGN(more, Result<bool>(visit(cursor->key(), cursor->value())));
+        KVILT_TRY_ASSIGN(more, Result<bool>(visit(cursor->key(), cursor->cell())));
         if (!more) return {};
     }
     return cursor->status();
@@ -35,18 +36,25 @@ Result<void> for_each(const Store& store, Range range, Visit visit) {
 template <class Visit>
 Result<void> for_each_own(const Store& store, const Visit& visit) {
     bool more = true;
-    const auto visit_more = [&](Bytes key, Bytes value) { return more = visit(key, value); };
+    const auto visit_more = [&](Bytes key, const Cell& cell) { return more = visit(key, cell); };
     KVILT_TRY(for_each(store, {.to = std::string(kvilt::row_marker)}, visit_more));
     if (more) KVILT_TRY(for_each(store, {.from = std::string(kvilt::rows_end)}, visit_more));
     return {};
 }
 
-void print_pair(Bytes key, Bytes value) {
+void print_row(std::string json, const Cell& cell) {
+    const kvilt::Deadline deadline = kvilt::DeadlineStamp::read(cell);
+    if (deadline != kvilt::no_deadline && json.ends_with('}'))
+        json.insert(json.size() - 1, ",\"" + std::string(expiry_field) + "\":" + std::to_string(deadline));
+    std::cout << json << '\n';
+}
+
+void print_pair(Bytes key, const Cell& cell) {
     std::string line = "{\"key\":";
     append_json_string(line, key);
     line += ",\"value\":";
-    append_json_string(line, value);
-    std::cout << line << "}\n";
+    append_json_string(line, cell.value);
+    print_row(line + '}', cell);
 }
 
 struct Size {
@@ -62,7 +70,8 @@ struct Size {
 
 Result<Size> size_of(const Store& store, const std::string& prefix) {
     Size size;
-    KVILT_TRY(for_each(store, kvilt::prefix(prefix), [&](Bytes key, Bytes value) { return size.add(key, value); }));
+    KVILT_TRY(
+        for_each(store, kvilt::prefix(prefix), [&](Bytes key, const Cell& cell) { return size.add(key, cell.value); }));
     return size;
 }
 
@@ -96,9 +105,9 @@ Result<std::uint64_t> verify_rows(const Store& store, const Collection& collecti
     std::uint64_t rows = 0;
     std::vector<std::uint64_t> expected(collection.indexes.size());
     Progress progress;
-    const auto check = [&](Bytes key, Bytes value) -> Result<bool> {
+    const auto check = [&](Bytes key, const Cell& cell) -> Result<bool> {
         progress.count(++rows);
-        KVILT_TRY_ASSIGN(row, collection.show(key, value));
+        KVILT_TRY_ASSIGN(row, collection.show(key, cell.value));
         if (with_indexes) KVILT_TRY(verify_entries(store, collection, row, expected));
         return true;
     };
@@ -168,16 +177,16 @@ Result<void> get(const std::string& directory, const std::string& collection, co
     bool found = false;
     if (collection == own_keys) {
         if (kvilt::is_row_key(key)) return kvilt::refuse_row_key();
-        KVILT_TRY(for_each(*store, kvilt::between(key, key), [&](Bytes stored, Bytes value) {
-            print_pair(stored, value);
+        KVILT_TRY(for_each(*store, kvilt::between(key, key), [&](Bytes stored, const Cell& cell) {
+            print_pair(stored, cell);
             return found = true;
         }));
     } else {
         KVILT_TRY_ASSIGN(rows, Collection::find(*store, collection));
         KVILT_TRY_ASSIGN(range, rows.range_of(key));
-        KVILT_TRY(for_each(*store, std::move(range), [&](Bytes stored, Bytes value) -> Result<bool> {
-            KVILT_TRY_ASSIGN(text, rows.show(stored, value));
-            std::cout << text << '\n';
+        KVILT_TRY(for_each(*store, std::move(range), [&](Bytes stored, const Cell& cell) -> Result<bool> {
+            KVILT_TRY_ASSIGN(text, rows.show(stored, cell.value));
+            print_row(std::move(text), cell);
             return found = true;
         }));
     }
@@ -189,16 +198,16 @@ Result<void> scan(const std::string& directory, const std::string& collection, s
     KVILT_TRY_ASSIGN(store, Store::open(directory));
     std::uint64_t left = rows_max;
     if (collection == own_keys)
-        return for_each_own(*store, [&](Bytes key, Bytes value) {
+        return for_each_own(*store, [&](Bytes key, const Cell& cell) {
             if (left == 0) return false;
-            print_pair(key, value);
+            print_pair(key, cell);
             return --left > 0;
         });
     KVILT_TRY_ASSIGN(rows, Collection::find(*store, collection));
-    return for_each(*store, kvilt::prefix(rows.prefix), [&](Bytes key, Bytes value) -> Result<bool> {
+    return for_each(*store, kvilt::prefix(rows.prefix), [&](Bytes key, const Cell& cell) -> Result<bool> {
         if (left == 0) return false;
-        KVILT_TRY_ASSIGN(text, rows.show(key, value));
-        std::cout << text << '\n';
+        KVILT_TRY_ASSIGN(text, rows.show(key, cell.value));
+        print_row(std::move(text), cell);
         return --left > 0;
     });
 }
@@ -230,7 +239,7 @@ Result<void> stats(const std::string& directory) {
         }
     }
     Size own;
-    KVILT_TRY(for_each_own(*store, [&](Bytes key, Bytes value) { return own.add(key, value); }));
+    KVILT_TRY(for_each_own(*store, [&](Bytes key, const Cell& cell) { return own.add(key, cell.value); }));
     print_size("- (raw keys)", own);
     return {};
 }

@@ -71,6 +71,8 @@ public:
         return use;
     }
 
+    bool has_ttls() const override { return engines_.front()->expiry().enabled(); }
+
     kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to, const std::string& location) override {
         return to.add_engines(engines_, router_ ? &router_->disk() : nullptr, [] { return 0; }, {}, location);
     }

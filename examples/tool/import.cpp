@@ -6,6 +6,7 @@
 #include "json.hpp"
 #include "progress.hpp"
 #include <algorithm>
+#include <charconv>
 #include <cstdio>
 #include <iostream>
 
@@ -44,7 +45,7 @@ Result<void> check_writable(const Collection& collection) {
 }
 
 // Writes a row, replacing any row with the same key. The row and its index entries are updated atomically.
-Result<void> write_row(Store& store, const Collection& collection, const Json& json) {
+Result<void> write_row(Store& store, const Collection& collection, const Json& json, kvilt::Deadline deadline) {
     KVILT_TRY_ASSIGN(made, collection.read(json));
     std::vector<std::string> erased;
     if (!collection.indexes.empty()) {
@@ -63,18 +64,44 @@ Result<void> write_row(Store& store, const Collection& collection, const Json& j
                                  "duplicate value in unique index " + collection.indexes[made.indexes[n]].members);
     }
     std::vector<Pair> put = std::move(made.entries);
-    put.push_back(std::move(made.row));
+    put.push_back(made.row);
+    for (Pair& pair : put) pair.deadline = deadline;
+    if (deadline != kvilt::no_deadline && !collection.sequence_key.empty()) { // the id must outlast its row
+        const std::string id =
+            made.row.key.substr(collection.prefix.size(), made.row.key.size() - collection.prefix.size() - 2);
+        KVILT_TRY_ASSIGN(mark, value_of(store, collection.sequence_key));
+        if (mark < id) put.push_back({collection.sequence_key, id});
+    }
     return store.apply(erased, put);
 }
 
-Result<void> write_own(Store& store, const Json& json) {
+Result<void> write_own(Store& store, const Json& json, kvilt::Deadline deadline) {
     const auto is_string = [](const Json& one) { return one.kind == Json::Kind::string; };
     if (json.names != std::vector<std::string>{"key", "value"} ||
         !std::all_of(json.items.begin(), json.items.end(), is_string))
         return refuse_import(Errc::invalid_argument,
                              "a raw entry must have the form {\"key\":\"...\",\"value\":\"...\"}");
     KVILT_TRY(kvilt::check_no_row_key(json.items[0].text));
-    return store.apply({}, {{json.items[0].text, json.items[1].text}});
+    return store.apply({}, {{json.items[0].text, json.items[1].text, deadline}});
+}
+
+// Removes the expiry time from a row and returns it.
+Result<kvilt::Deadline> take_deadline(const Store& store, Json& json) {
+    const auto name = std::find(json.names.begin(), json.names.end(), expiry_field);
+    if (name == json.names.end()) return kvilt::no_deadline;
+    const auto item = json.items.begin() + (name - json.names.begin());
+    kvilt::Deadline deadline = 0;
+    const char* const end = item->text.data() + item->text.size();
+    if (std::from_chars(item->text.data(), end, deadline).ptr != end || deadline == 0)
+        return refuse_import(Errc::invalid_argument, *name + " must be a positive number of microseconds since 1970");
+    if (!store.has_ttls())
+        return refuse_import(Errc::incompatible,
+                             "this store has never held a TTL, so its program may not support them: write a value with "
+                             "a TTL from that program first, or remove " +
+                                 *name + " from the rows");
+    json.items.erase(item);
+    json.names.erase(name);
+    return deadline;
 }
 
 } // namespace
@@ -92,11 +119,14 @@ Result<void> import_rows(const std::string& directory, const std::string& name) 
     Progress progress;
     for (std::string line; written && std::getline(std::cin, line);) {
         if (line.empty()) continue;
-        const auto json = Json::parse(line);
+        auto json = Json::parse(line);
         if (!json)
             written = refuse_import(Errc::invalid_argument, "invalid JSON");
+        else if (const auto deadline = take_deadline(*store, *json); !deadline)
+            written = std::unexpected(deadline.error());
         else
-            written = name == own_keys ? write_own(*store, *json) : write_row(*store, collection, *json);
+            written = name == own_keys ? write_own(*store, *json, *deadline)
+                                       : write_row(*store, collection, *json, *deadline);
         rows += written.has_value();
         progress.count(rows);
     }

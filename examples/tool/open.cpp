@@ -121,7 +121,10 @@ Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& dir
 Result<void> Store::apply(const std::vector<std::string>& erased, const std::vector<Pair>& put) {
     kvilt::Batch batch;
     for (const std::string& key : erased) batch.add({.key = key, .cell = {.kind = kvilt::Kind::tombstone}});
-    for (const Pair& pair : put) batch.add({.key = pair.key, .cell = {.value = pair.value}});
+    for (const Pair& pair : put) {
+        const kvilt::DeadlineStamp stamp(pair.deadline);
+        batch.add({.key = pair.key, .cell = {.stamp = stamp.bytes(), .value = pair.value}});
+    }
     return apply(batch);
 }
 

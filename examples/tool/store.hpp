@@ -5,6 +5,7 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/result.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include "stored_partition.hpp"
@@ -33,6 +34,7 @@ enum class Access : std::uint8_t { read, write, compact };
 struct Pair {
     std::string key{};
     std::string value{};
+    kvilt::Deadline deadline = kvilt::no_deadline;
 };
 
 // Iterates over entries in key order. See the section on cursors in docs/design/backend.md.
@@ -76,6 +78,8 @@ public:
     // Reads and verifies every file. Returns the number of bytes checked.
     virtual kvilt::Result<std::uint64_t> verify() const = 0;
     virtual DiskUse disk_use() const = 0;
+    // Whether a value with a TTL was ever written. From then on, only a program with TTL support can open the store.
+    virtual bool has_ttls() const = 0;
     // `location` is the store's real absolute path. It identifies the store in the list of backups.
     virtual kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to, const std::string& location) = 0;
 

@@ -80,6 +80,15 @@ def check_own_keys(tool, golden):
     need(code == 1 and "reserved for maps and tables" in err, f"a key of a map is no own key, but: {err}")
 
 
+def check_ttls(tool):
+    """Uses the stores of check_own_keys()."""
+    row = {"key": "lease", "value": "1", "@expires_at": 4 * 10**15}
+    code, _, err = run(tool, "import", "expiring", "-", rows=[row])
+    need(code == 0, f"import with a TTL: {err}")
+    need(row in map(json.loads, run(tool, "scan", "expiring", "-")[1].splitlines()), "scan has lost the TTL")
+    need("never held a TTL" in run(tool, "import", "tree", "-", rows=[row])[2], "a TTL may lock out the program")
+
+
 def check_shards(tool, golden):
     """Each row goes to the shard where the program looks for it."""
 
@@ -136,6 +145,7 @@ def main():
         check_unreadable(tool)
         check_map(tool, first_program)
         check_own_keys(tool, golden)
+        check_ttls(tool)
         check_shards(tool, golden)
         check_compact(tool, golden)
         os.chdir("/")

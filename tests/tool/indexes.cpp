@@ -24,7 +24,7 @@ int main() {
     auto drafts = Drafts::open(db, "drafts").value();
     if (drafts.put_if_absent({1, "draft"}).value()) {
         posts.insert({.title = "one", .tags = {"a", "b", "a"}, .aliases = {10, 11}}).value();
-        posts.insert({.title = "two"}).value();
+        posts.insert({.title = "two"}, {.expires_in = std::chrono::hours(1)}).value();
     }
     posts.verify().value();
     drafts.verify().value();

@@ -37,6 +37,12 @@ def main():
         os.rename("forum", "damaged")
         expect([tool, "salvage", "damaged", "forum"], "")
         expect([program], "72\n")
+
+        expect([tool, "scan", "forum", "posts"], '"@expires_at":')
+        expired = {"id": 90, "title": "old", "tags": ["a"], "aliases": [90], "@expires_at": 10**15}
+        expect([tool, "import", "forum", "posts"], "imported 1 row", rows=[expired])
+        expect([tool, "verify", "forum"], "no corruption")
+        expect([program], "91\n")
         os.chdir("/")
     print("the tool and the library agree on all index entries")
 
