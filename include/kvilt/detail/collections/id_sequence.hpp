@@ -48,9 +48,11 @@ public:
     // Raises the mark to the largest id in the table, and to the id in `row_key` unless that is empty.
     Result<void> catch_up(Bytes row_key = {}) {
         for (;;) {
-            KVILT_TRY_ASSIGN(largest, read_largest());
+            auto read = read_largest(); // g++ 12 warns if the value is moved out
+            if (!read) return std::unexpected(read.error());
+            std::optional<std::string>& largest = *read;
             if (!row_key.empty() && (!largest || id_in(row_key) > *largest)) largest = id_in(row_key);
-            if (largest == mark_) return {};
+            if (!largest || largest == mark_) return {};
             KVILT_ASSERT(largest > mark_); // invariant 1
             current_.reserve_id(key_, *largest);
             KVILT_TRY_ASSIGN(swapped,

@@ -153,6 +153,18 @@ inline bool takes_place(const typed::SchemaNode& from, const typed::SchemaPart& 
     return from.parts[position - 1].name == added.owner->parts[added.position - 1].name;
 }
 
+// Weighs the types, names and positions of two fields. 0 means that nothing suggests a rename.
+inline int evidence(const typed::SchemaNode& from, const typed::SchemaPart& gone, const typed::SchemaNode* owner,
+                    const Place& added, bool was_removed) {
+    const int like = likeness(gone, owner, added);
+    if (added.owner != owner) return was_removed ? 0 : 2 * like;
+    if (are_related_names(gone.name, added.part.name)) return 8 + like;
+    const bool is_in_place = takes_place(from, gone, added);
+    if (is_in_place && share_word(gone.name, added.part.name)) return 8 + like;
+    if (was_removed) return is_in_place && like >= 2;
+    return like == 0 ? 0 : 2 * like + is_in_place;
+}
+
 // Compares one type that the program reads with the values that reach it. The type is the row type, or the parameter
 // type of a conversion.
 class EditChecker {
@@ -260,18 +272,6 @@ private:
             for (const typed::SchemaPart& part : from->parts)
                 if (const Place* const field = type_.field(to, part.name)) paths.insert(field->path);
         return paths;
-    }
-
-    // Weighs the types, names and positions of two fields. 0 means that nothing suggests a rename.
-    static int evidence(const typed::SchemaNode& from, const typed::SchemaPart& gone, const typed::SchemaNode* owner,
-                        const Place& added, bool was_removed) {
-        const int like = likeness(gone, owner, added);
-        if (added.owner != owner) return was_removed ? 0 : 2 * like;
-        if (are_related_names(gone.name, added.part.name)) return 8 + like;
-        const bool is_in_place = takes_place(from, gone, added);
-        if (is_in_place && share_word(gone.name, added.part.name)) return 8 + like;
-        if (was_removed) return is_in_place && like >= 2;
-        return like == 0 ? 0 : 2 * like + is_in_place;
     }
 
     const Place* successor_of(const typed::SchemaNode& from, const typed::SchemaPart& gone,
