@@ -102,11 +102,10 @@ TEST_CASE("a rename is noticed despite a new type or a release or tool in betwee
         CHECK(load<Named>(store));
         CHECK(advises(load<Text>(store), "`cents` is gone and `centsText` is new"));
     }
-    SUBCASE("the same type and place in a later release") {
+    SUBCASE("but not if a later release merely appends a field of the same type") {
         save(store, Holder<std::string>{1, "ann"});
         CHECK(load<OnlyId>(store));
-        CHECK(advises(load<Named>(store), R"(renamed("value", "name"))"));
-        CHECK(load<Named>(store, migration<1>(renamed("value", "name"))).value().name == "ann");
+        CHECK(load<Named>(store).value().name.empty());
     }
     SUBCASE("after a tool") {
         save(store, Cents{1, "ann", 120});

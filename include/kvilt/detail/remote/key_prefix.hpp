@@ -10,8 +10,7 @@
 //      empty.
 //   3. A store that already has plain keys stays plain. Opening never moves or hides its data.
 //   4. Plain stores with nested prefixes cannot tell their keys apart. open() refuses to create such a store by
-//   default,
-//      and a listing of the outer store fails when it reaches the inner store's layout record.
+//      default, and a listing of the outer store fails when it reaches the inner store's layout record.
 // docs/formats/remote.md
 #pragma once
 

@@ -161,8 +161,7 @@ inline int evidence(const typed::SchemaNode& from, const typed::SchemaPart& gone
     if (are_related_names(gone.name, added.part.name)) return 8 + like;
     const bool is_in_place = takes_place(from, gone, added);
     if (is_in_place && share_word(gone.name, added.part.name)) return 8 + like;
-    if (was_removed) return is_in_place && like >= 2;
-    return like == 0 ? 0 : 2 * like + is_in_place;
+    return like == 0 || was_removed ? 0 : 2 * like + is_in_place;
 }
 
 // Compares one type that the program reads with the values that reach it. The type is the row type, or the parameter
