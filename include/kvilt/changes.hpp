@@ -227,7 +227,10 @@ template <class S, class Key>
     const Result<void> applied = copy.apply(records);
     if (changes_catalogue && detail::BackendAccess::check(copy))
         collections::CollectionsInUse::of(backend)->invalidate();
-    if (applied && detail::BackendAccess::check(copy)) collections::protect_copied(copy, records);
+    if (!applied || !detail::BackendAccess::check(copy)) return applied;
+    if (commit.is_initial_copy())
+        collections::CollectionsInUse::of(backend)->set_being_filled(commit.position().empty());
+    collections::protect_copied(copy, records);
     return applied;
 }
 

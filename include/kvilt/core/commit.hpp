@@ -27,6 +27,8 @@ struct CommitLink {
     // In the first commit of a feed that began without a position: the catalogue entries, at that time, of the names
     // under which collections were open.
     std::vector<std::string> entries{};
+    // In the first commit of a local feed: the timelines, of all shards, that include the preceding state.
+    std::vector<std::uint64_t> timelines{};
 };
 
 } // namespace detail

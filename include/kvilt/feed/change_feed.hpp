@@ -48,6 +48,8 @@ public:
         feed.note_position();
         feed.link_ = {.follows = {cluster::encode_positions(positions), feed.position_}, .entries = std::move(entries)};
         if (std::ranges::max(feed.durable_) == 0) feed.link_.follows.emplace_back();
+        for (std::size_t shard = 0; shard < feed.shards_; ++shard)
+            (*feed.readers_)[shard].add_timelines(feed.link_.timelines);
         return feed;
     }
     /// @endcond

@@ -1,6 +1,7 @@
 // Tests how the typed change feed reports TTLs, and dropped and renamed collections.
 #include <kvilt/changes.hpp>
 #include <kvilt/map.hpp>
+#include <kvilt/salvage.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
@@ -281,6 +282,16 @@ TEST_CASE("a replica refuses a commit that would leave it different from its sou
         source.put("skipped", "").value();
         feed.next().value();
     }
+    SUBCASE("after a commit that preceded a new subscription") {
+        source.put("skipped", "").value();
+        feed = subscribe(source).value();
+    }
+    SUBCASE("but not from a later position after the same commits") {
+        expected.reset();
+        source.close().value();
+        source = open_source(world);
+        feed = subscribe(source, subscribe(source, feed.position()).value().position()).value();
+    }
     SUBCASE("but not after maintenance, a repeated commit or a refused call") {
         expected.reset();
         source.put("twice", "").value();
@@ -320,6 +331,42 @@ TEST_CASE("an initial copy needs an empty replica and all of its chunks") {
     CHECK(copy_and_subscribe(source, write));
     source.erase("b").value();
     CHECK(error_of(copy_and_subscribe(source, write)) == Errc::exists);
+}
+
+TEST_CASE("opening a collection does not spoil an initial copy") {
+    MemoryWorld world;
+    auto source = open_source(world, "source", 1);
+    auto replica = open_source(world, "replica", 1);
+    source.put("first chunk", std::string(256_KiB, 'x')).value();
+    open_counts(source, "counts");
+    CHECK(copy_and_subscribe(source, [&](const Commit& part) {
+        CHECK(apply(replica, part, "at"));
+        CHECK(Counts::open(replica, "counts").has_value() == !part.position().empty());
+    }));
+    replica.erase("at").value();
+    CHECK(Counts::open(replica, "own"));
+}
+
+TEST_CASE("a log-only replica can continue from a checkpoint, but not after salvage") {
+    using test_stores::HashLog;
+    MemoryWorld world;
+    const auto open = [&](const char* directory) { return HashLog::open(directory, {}, world.environment()).value(); };
+    auto source = open_source(world);
+    auto replica = open("replica");
+    const auto write = [&](const Commit& commit) { return apply(replica, commit, "at"); };
+    source.put("first", "").value();
+    replica.put("stray", "").value();
+    CHECK(error_of(copy_and_subscribe(source, write)) == Errc::exists);
+    replica.erase("stray").value();
+    auto feed = copy_and_subscribe(source, write).value();
+    source.put("next", "").value();
+    const Commit next = feed.next().value().value();
+    replica.checkpoint("checkpoint").value();
+    replica = open("checkpoint");
+    CHECK(write(next));
+    salvage<HashLog>("replica", "salvaged", {}, {.environment = world.environment()}).value();
+    replica = open("salvaged");
+    CHECK(error_of(write(next)) == Errc::gap);
 }
 
 void change_at_random(Source& source, std::mt19937_64& random) {

@@ -52,7 +52,7 @@ public:
         log_ = std::move(log);
         KVILT_TRY_ASSIGN(scanned, log_->scan(manifest.log));
         KVILT_TRY_ASSIGN(settled, log_->finish_recovery(scanned));
-        KVILT_TRY(copy());
+        KVILT_TRY(copy(manifest.sequence)); // a change feed replica relies on keeping its WriteCount
         // Verify again to detect corruption that occurred during the copy. The cleaner never frees a corrupt segment,
         // so any such corruption is still there.
         KVILT_TRY(verify_source());
@@ -80,14 +80,17 @@ private:
     }
 
     // An unordered index can be traversed only under the writer lock, so in that case writers wait for the whole copy.
-    Result<void> copy() {
+    // Sets `last` to the sequence of the last commit that the copy includes.
+    Result<void> copy(Sequence& last) {
         if constexpr (P::ordered) {
             Scan<P> scan(state_, all(), std::nullopt);
+            last = scan.last_visible();
             while (scan.next()) KVILT_TRY(add({.key = scan.key(), .sequence = ++sequence_, .cell = scan.cell()}));
             return scan.status();
         } else {
             Result<void> result;
             const detail::MutexLock lock(state_.writer);
+            last = state_.published.load();
             state_.active->index.for_each([&](const LogRecord* head) {
                 if (!result || head->kind() != Kind::put) return;
                 Record record = head->record();

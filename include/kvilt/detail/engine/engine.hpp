@@ -529,6 +529,18 @@ public:
 
     // Returns the sequence of the newest record visible to readers.
     Sequence last_sequence() const noexcept { return state_->published.load(); }
+
+    // Returns false only if no key of this unordered engine satisfies matches(Bytes). Writers wait meanwhile.
+    template <class Matches>
+    bool may_hold_key(Matches matches) const {
+        if (P::tables) return last_sequence() != 0;
+        bool found = false;
+        const detail::MutexLock lock(state_->writer);
+        state_->active->index.for_each(
+            [&](const LogRecord* head) { found = found || (head->kind() == Kind::put && matches(head->key())); });
+        return found;
+    }
+
     // Returns the end of the last published commit. The lock is needed because a commit is logged before it is
     // published.
     LogPosition published_log_end() const KVILT_EXCLUDES(writer_lock) {

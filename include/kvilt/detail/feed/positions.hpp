@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/engine/read/commit_reader.hpp>
 
+#include <algorithm>
 #include <span>
 #include <string>
 #include <vector>
@@ -28,6 +29,17 @@ inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text,
         positions.push_back({coding::load<std::uint64_t>(at), coding::load<std::uint64_t>(at + 8),
                              LogPosition::unpack(coding::load<std::uint64_t>(at + 16))});
     return positions;
+}
+
+// Whether `other` is after the same commits as `position`, which the given timelines share. The two may still differ,
+// because reopening a store changes the timelines and WAL positions.
+inline bool is_same_state(Bytes other, Bytes position, std::span<const std::uint64_t> timelines) {
+    const auto own = decode_positions(position, position.size() / 24);
+    const auto others = decode_positions(other, position.size() / 24);
+    const auto agree = [&](const engine::HistoryPosition& a, const engine::HistoryPosition& b) {
+        return a.seen == b.seen && std::ranges::count(timelines, b.timeline) != 0;
+    };
+    return own && others && std::ranges::equal(*own, *others, agree);
 }
 
 } // namespace kvilt::cluster

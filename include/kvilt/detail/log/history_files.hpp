@@ -122,6 +122,15 @@ public:
         return std::all_of(later + 1, timelines_.end(), [&](const Timeline& one) { return last <= one.begin; });
     }
 
+    // Appends each timeline for which contains(timeline, last) holds.
+    void add_timelines_with(Sequence last, std::vector<std::uint64_t>& to) const {
+        const kvilt::detail::MutexLock lock(mutex_);
+        for (std::size_t n = timelines_.size(); n-- > 0;) {
+            to.push_back(timelines_[n].id);
+            if (timelines_[n].begin < last) break;
+        }
+    }
+
     // Archives a segment that is about to leave the log. `bytes` must be durable in the file at `path`. The caller
     // syncs the directory afterwards.
     void keep(SegmentNumber number, const std::string& path, Bytes bytes) {

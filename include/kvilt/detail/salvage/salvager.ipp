@@ -116,6 +116,11 @@ KVILT_DECL Result<void> Salvager::copy_shard(const Inventory& original, const st
     KVILT_TRY(reader.run([&](const Record& record) {
         if (auto observed = catalogue_.observe(record); !observed) return observed;
         if (record.key.starts_with(collections::lost_key_prefix)) return Result<void>(); // see write_catalogue()
+        if (record.key == collections::replica_state_key) { // a write count that never matches, as rows may be lost
+            std::string state(record.cell.value);
+            state.replace(0, sizeof(std::uint64_t), sizeof(std::uint64_t), '\xff');
+            return writer.add({record.key, record.sequence, {.value = state}});
+        }
         if (is_catalogue_record(record)) {
             layout_.catalogue_shard = shard;
             found_catalogue_shard_ = true;

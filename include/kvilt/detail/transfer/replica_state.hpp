@@ -7,6 +7,7 @@
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/feed/positions.hpp>
 
 #include <algorithm>
 #include <optional>
@@ -26,16 +27,13 @@ namespace kvilt::collections {
 //      written is trusted.
 class ReplicaState {
 public:
-    // Like copy_state_key, it cannot be mistaken for a row key.
-    static constexpr Bytes key{"\xffkvilt:m\xf8\0r", 11};
-
     template <class Backend>
     static Result<ReplicaState> read(Backend& backend, Bytes position_key) {
         ReplicaState state;
         state.count_ = detail::write_count(backend);
         std::optional<std::string> record;
         KVILT_TRY(detail::copy_value(backend, position_key, state.name_));
-        KVILT_TRY(detail::copy_value(backend, key, record));
+        KVILT_TRY(detail::copy_value(backend, replica_state_key, record));
         if (record && record->size() > sizeof(std::uint64_t)) {
             const Bytes name = Bytes(*record).substr(sizeof(std::uint64_t));
             if (!state.name_ && name.front() == '\0') state.name_ = name;
@@ -60,11 +58,17 @@ public:
         if (is_intact && follows.empty()) return true;
         if (is_intact && name_ && !name_->empty()) {
             if (std::ranges::count(follows, *name_) != 0) return true;
+            if (cluster::is_same_state(*name_, follows.front(), commit.link().timelines)) return true;
             if (name_ == name_after(commit)) return false;
         }
         if (is_first)
             return failure(Errc::exists, "apply commit",
                            "the replica already holds data, which the source may not have: start with an empty store");
+        if (!name_)
+            return failure(Errc::gap, "apply commit",
+                           "the replica has no position: fill an empty store with copy_and_subscribe(), or, if it "
+                           "already has the source's earlier data, put the position at which the feed began under the "
+                           "position key");
         return failure(Errc::gap, "apply commit",
                        std::string(is_intact ? "the commit does not follow the replica's position: subscribe to the "
                                                "replica's source from that position and apply every commit, or "
@@ -80,7 +84,7 @@ public:
             [&](const LogRecord& record) { after += record.kind() == Kind::range_tombstone ? count_.shards : 1; });
         std::string value;
         coding::append(value, count_.shards == 0 ? std::uint64_t{0} : after);
-        records.add({.key = key, .cell = {.value = value.append(name_after(commit))}});
+        records.add({.key = replica_state_key, .cell = {.value = value.append(name_after(commit))}});
     }
 
 private:
@@ -90,14 +94,23 @@ private:
 
     // Collections without rows do not count, because a program may open its collections before it subscribes.
     template <class Backend>
-    Result<bool> is_empty([[maybe_unused]] Backend& backend, [[maybe_unused]] Bytes position_key) const {
+    Result<bool> is_empty([[maybe_unused]] Backend& backend, Bytes position_key) const {
+        [[maybe_unused]] const auto is_data = [&](Bytes key) {
+            return key != replica_state_key && key != position_key && !is_catalogue_key(key);
+        };
         if constexpr (Provides<Backend, Capability::ordered_keys>) {
             for (std::size_t shard = 0; shard < collections::shard_count(backend); ++shard) {
                 auto rows = collections::shard_cursor(backend, shard, all());
                 while (rows.next())
-                    if (rows.key() != key && rows.key() != position_key && !is_catalogue_key(rows.key())) return false;
+                    if (is_data(rows.key())) return false;
                 KVILT_TRY(rows.status());
             }
+            return true;
+        } else if constexpr (Provides<Backend, Capability::embedded> && !Provides<Backend, Capability::replicated> &&
+                             !Provides<Backend, Capability::in_transaction> &&
+                             !Provides<Backend, Capability::type_erased>) {
+            for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
+                if (backend.engine_at(shard).may_hold_key(is_data)) return false;
             return true;
         } else {
             return !name_ && count_.records == 0;

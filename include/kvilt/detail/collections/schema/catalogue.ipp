@@ -267,6 +267,7 @@ KVILT_DECL Result<bool> Catalogue::import_legacy_list() const {
 }
 
 KVILT_DECL Result<bool> Catalogue::is_replica() const {
+    if (in_use_->is_being_filled()) return true;
     KVILT_TRY_ASSIGN(position_key, calls_.read(backend_, catalogue_key(replica_key_prefix, "")));
     if (!position_key) return false;
     KVILT_TRY_ASSIGN(position, calls_.read(backend_, *position_key));
@@ -276,6 +277,9 @@ KVILT_DECL Result<bool> Catalogue::is_replica() const {
 KVILT_DECL Result<void> Catalogue::check_not_replica() const {
     KVILT_TRY_ASSIGN(follows, is_replica());
     if (!follows) return {};
+    if (in_use_->is_being_filled())
+        return failure(Errc::read_only, "change collection",
+                       "this replica's initial copy is incomplete: wait for it, or reopen the store to abandon it");
     return failure(Errc::read_only, "change collection",
                    "this store is a replica, so its collections and indexes must come from the source store: change "
                    "the source first, or promote this store by erasing the key in which apply() keeps its position");

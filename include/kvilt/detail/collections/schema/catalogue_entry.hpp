@@ -143,6 +143,9 @@ inline constexpr Bytes replica_key_prefix("\xffkvilt:m\0\xf8\0r", 12);
 inline constexpr Bytes sequence_key_prefix("\xffkvilt:m\0\xf8\0s", 12);
 inline constexpr Bytes ring_entry_key_prefix("\xffkvilt:m\0\0", 10);
 
+// See ReplicaState. This is not a catalogue key and, like copy_state_key, cannot be mistaken for a row key.
+inline constexpr Bytes replica_state_key("\xffkvilt:m\xf8\0r", 11);
+
 // All catalogue keys are partitioned like the root, so they share one shard. Checkpoints copy that shard last.
 KVILT_DECL std::string catalogue_key(Bytes prefix, std::string_view name);
 

@@ -38,6 +38,11 @@ public:
     // Breaks all fences. Called after the catalogue has been overwritten with another store's.
     KVILT_DECL void invalidate();
 
+    // Whether the store is a replica in the middle of its initial copy, when it has no position yet. This is not
+    // stored, so that an abandoned copy is an ordinary store once it is reopened.
+    bool is_being_filled() const noexcept { return is_being_filled_.load(); }
+    void set_being_filled(bool value) noexcept { is_being_filled_.store(value); }
+
     // Registers a use, which lasts until the last copy of the result is destroyed. `signature` identifies the caller's
     // row type and indexes. An `exclusive` use rewrites rows or indexes, so it can coexist only with uses that have the
     // same signature. Fails with Errc::locked if there is a conflicting use.
@@ -79,6 +84,7 @@ private:
     std::map<std::uint64_t, State> collections_{};
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};
+    std::atomic<bool> is_being_filled_{false};
 };
 
 // Returns CommitLink::entries. Call this after choosing the feed's position, so that no drop can fall in between.

@@ -77,6 +77,9 @@ public:
     const HistoryPosition& position() const noexcept { return position_; }
     Sequence seen() const noexcept { return position_.seen; }
 
+    // Appends the timelines that include the commits seen so far.
+    void add_timelines(std::vector<std::uint64_t>& to) const { state_->log->history().add_timelines_with(seen(), to); }
+
     // Returns the next frame that contains commits up to `last`, or null if there are none left. The frame stays valid
     // until advance().
     Result<const Frame*> peek(Sequence last) {

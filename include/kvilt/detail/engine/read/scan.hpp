@@ -76,6 +76,7 @@ public:
     Bytes value() const noexcept { return reverse_ ? Bytes(value_) : record_->cell.value; }
     Cell cell() const noexcept { return {Kind::put, reverse_ ? Bytes(stamp_) : record_->cell.stamp, value()}; }
     Result<void> status() const { return merge_.status(); }
+    Sequence last_visible() const noexcept { return at_; }
 
     // The WAL frames and blocks that a scan verified most recently. Adjacent keys usually share them.
     struct Verified {
