@@ -57,6 +57,16 @@ struct DestroyOptions {
 /// @retval Errc::io A file operation failed.
 [[nodiscard]] KVILT_DECL Result<void> destroy(const std::string& directory, const DestroyOptions& options = {});
 
+/// @cond
+namespace destroying {
+
+// Returns how many shards or nodes a store with these formats was created with. Without a "nodes/N" part, this is a
+// lower bound, because a ring may have more replicas than shards.
+KVILT_DECL std::size_t initial_node_count(const engine::Formats& formats);
+
+} // namespace destroying
+/// @endcond
+
 } // namespace kvilt
 
 #ifndef KVILT_SEPARATE_COMPILATION

@@ -17,9 +17,7 @@ inline bool is_distributed(const engine::Formats& formats) noexcept {
     return false;
 }
 
-// Returns how many shards or nodes a store with these formats was created with. Without a "nodes/N" part, this is a
-// lower bound, because a ring may have more replicas than shards.
-inline std::size_t initial_node_count(const engine::Formats& formats) {
+KVILT_DECL std::size_t initial_node_count(const engine::Formats& formats) {
     std::size_t count = 1;
     for (const auto& [slot, format] : formats) {
         if (slot != "partition layout" && slot != engine::node_format) continue;
