@@ -155,10 +155,10 @@ TEST_CASE("an unreadable schema change is rejected by name and nothing is record
     CHECK(
         message_of(links_of<Narrow>(store)) ==
         "open map: incompatible: links: field `hits` was an int32_t and is now an int16_t, which cannot represent all "
-        "of the old values: open it with a conversion function from the old type, which is {url:string,hits:i32,}");
+        "of the old values: open it with a migration function from the old type, which is {url:string,hits:i32,}");
     CHECK(message_of(links_of<Json>(store)) ==
           "open map: incompatible: links: the value was a struct, but none of its fields remain, so it appears to be a "
-          "different type: open it with a conversion function from the old type, which is {url:string,hits:i32,}");
+          "different type: open it with a migration function from the old type, which is {url:string,hits:i32,}");
     CHECK(message_of(links_of<std::string>(store)) ==
           "open map: incompatible: links: the value type changed from {url:string,hits:i32,} to string, but one of "
           "these is stored without a schema tag, so old and new rows could not be told apart: copy the rows into a new "

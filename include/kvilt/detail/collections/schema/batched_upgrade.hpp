@@ -251,7 +251,12 @@ private:
         return for_each_entry([&](PendingIndex& one, const IndexEntry& entry, const Cell& row) -> Result<void> {
             std::optional<std::string> owner;
             KVILT_TRY(detail::copy_value(backend_, entry.key, owner));
-            if (owner && *owner != entry.value) return unique_violation(table_.entry, *one.index, entry.value);
+            if (owner && *owner != entry.value) {
+                auto violation = unique_violation(table_.entry, *one.index, entry.value);
+                violation.error().operation = "build index";
+                violation.error().subject += ": resolve the duplicates in a migration, or before you declare the index";
+                return violation;
+            }
             if (owner) return {};
             // A duplicate may have overwritten the entry and then expired. Commit now, for the next row to see it.
             put({}, entry.key, row, entry.value);

@@ -546,8 +546,8 @@ KVILT_DECL Result<void> check_unique_indexes(const CatalogueEntry& stored, const
         if (const std::string field = is_kept ? colliding_field(declared, index, program) : ""; !field.empty())
             return refuse_edit(
                 "this program lacks the field `" + field + "`, so its new rows would collide in the unique index " +
-                index.members + ": to erase the field and the index, " +
-                next_migration(program, "kvilt::dropped(\"" + field + "\")") + "; to keep the field, " + drop);
+                index.members + ": to keep the field's values, as in a rollback, " + drop +
+                "; to erase them for good, " + next_migration(program, "kvilt::dropped(\"" + field + "\")"));
         if (const char* const obstacle = obstacle_of(index, names, is_kept, program))
             return refuse_edit(obstacle + (" the unique index " + index.members) +
                                ": to keep the constraint, declare its kvilt::UniqueIndex; to give it up, " + drop);

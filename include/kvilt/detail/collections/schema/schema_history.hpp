@@ -266,7 +266,7 @@ private:
         auto translation = resolver.resolve(source, is_direct ? own_target_ : target.tree);
         if (!translation)
             return refuse(translation.error().subject +
-                          ": open it with a conversion function from the old type, which is " + shape);
+                          ": open it with a migration function from the old type, which is " + shape);
         if (conversion != nullptr && resolver.drops_fields()) KVILT_TRY(check_nothing_bypasses(*conversion, shape));
         return Route{std::move(source), std::move(*translation),
                      conversion == nullptr ? tag_of(type.text) : conversion->tag, conversion,
