@@ -150,7 +150,7 @@ TEST_CASE("an unreadable schema change is rejected by name and nothing is record
         std::int16_t hits = 0;
     };
     CHECK(message_of(links_of<Number>(store)) ==
-          "open map: incompatible: links: field `url` was a string and is now an int64_t: open it with a conversion "
+          "open map: incompatible: links: field `url` was a string and is now an int64_t: open it with a migration "
           "function from the old type, which is {url:string,hits:i32,}");
     CHECK(
         message_of(links_of<Narrow>(store)) ==

@@ -270,8 +270,8 @@ TEST_CASE("a crash never leaves a load in some shards without open() saying so")
     auto options = small<Shards>();
     options.partition.shards = 2;
     bool committed = false;
-    int partial = 0;
-    sim::CrashTester crashes({.every = crash_every()}, [&](const sim::CrashState& crash) -> std::string {
+    int partial = 0; // few crash points lie between the two shards, so none may be skipped
+    sim::CrashTester crashes({.every = 1}, [&](const sim::CrashState& crash) -> std::string {
         const auto world = crash.world();
         auto store = Shards::open("store", options, world->environment());
         if (store) {
