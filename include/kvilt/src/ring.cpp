@@ -3,8 +3,8 @@
 #include <kvilt/detail/ring/gossip/membership.ipp>
 #include <kvilt/detail/ring/gossip/swim_protocol.ipp>
 #include <kvilt/detail/ring/leader/catch_up_chunk.ipp>
-#include <kvilt/detail/ring/open/members_file.ipp>
+#include <kvilt/detail/ring/membership/member_plan.ipp>
+#include <kvilt/detail/ring/membership/member_table.ipp>
+#include <kvilt/detail/ring/membership/members_file.ipp>
 #include <kvilt/detail/ring/open/node_directories.ipp>
 #include <kvilt/detail/ring/placement/load_plan.ipp>
-#include <kvilt/detail/ring/placement/member_plan.ipp>
-#include <kvilt/detail/ring/placement/member_table.ipp>

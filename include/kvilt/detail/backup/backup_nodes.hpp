@@ -4,7 +4,7 @@
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/detail/engine/backup_files.hpp>
-#include <kvilt/detail/ring/open/members_file.hpp>
+#include <kvilt/detail/ring/membership/members_file.hpp>
 
 #include <charconv>
 #include <cstdint>

@@ -8,11 +8,11 @@
 #include <kvilt/detail/ring/in_parallel.hpp>
 #include <kvilt/detail/ring/key_context.hpp>
 #include <kvilt/detail/ring/load_meter.hpp>
+#include <kvilt/detail/ring/membership/member_plan.hpp>
+#include <kvilt/detail/ring/membership/node_members.hpp>
 #include <kvilt/detail/ring/node/long_stamps.hpp>
-#include <kvilt/detail/ring/node/node_members.hpp>
 #include <kvilt/detail/ring/open/node_opener.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
-#include <kvilt/detail/ring/placement/member_plan.hpp>
 #include <kvilt/detail/ring/ring_nodes.hpp>
 #include <kvilt/ring/reports.hpp>
 #include <kvilt/ring/request_options.hpp>

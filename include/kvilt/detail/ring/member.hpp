@@ -5,12 +5,12 @@
 #include <kvilt/detail/ring/leader/leader_read.hpp>
 #include <kvilt/detail/ring/leader/leader_request_handler.hpp>
 #include <kvilt/detail/ring/leader/leader_write.hpp>
+#include <kvilt/detail/ring/membership/member_table_operation.hpp>
 #include <kvilt/detail/ring/node/request_handler.hpp>
 #include <kvilt/detail/ring/quorum/read_operation.hpp>
 #include <kvilt/detail/ring/quorum/write_operation.hpp>
 #include <kvilt/detail/ring/repair/fence_operation.hpp>
 #include <kvilt/detail/ring/repair/hint_delivery.hpp>
-#include <kvilt/detail/ring/repair/member_table_operation.hpp>
 #include <kvilt/detail/ring/repair/purge_operation.hpp>
 #include <kvilt/detail/ring/repair/repair_operation.hpp>
 

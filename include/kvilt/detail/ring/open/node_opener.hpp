@@ -4,7 +4,7 @@
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/ring/member.hpp>
-#include <kvilt/detail/ring/open/members_file.hpp>
+#include <kvilt/detail/ring/membership/members_file.hpp>
 #include <kvilt/detail/ring/open/node_directories.hpp>
 #include <kvilt/detail/ring/open/node_engines.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>

@@ -3,9 +3,9 @@
 #pragma once
 
 #include <kvilt/detail/ring/cluster.hpp>
-#include <kvilt/detail/ring/maintenance/replica_repairer.hpp>
-#include <kvilt/detail/ring/maintenance/replica_rescue.hpp>
 #include <kvilt/detail/ring/repair/fence_operation.hpp>
+#include <kvilt/detail/ring/repair/replica_repairer.hpp>
+#include <kvilt/detail/ring/repair/replica_rescue.hpp>
 #include <kvilt/ring/reports.hpp>
 
 #include <algorithm>

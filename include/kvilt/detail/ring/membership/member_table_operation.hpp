@@ -2,7 +2,7 @@
 // docs/decisions/0042-a-shard-moves-by-a-fence.md
 #pragma once
 
-#include <kvilt/detail/ring/placement/member_plan.hpp>
+#include <kvilt/detail/ring/membership/member_plan.hpp>
 #include <kvilt/detail/ring/repair/sequential_operation.hpp>
 
 #include <algorithm>

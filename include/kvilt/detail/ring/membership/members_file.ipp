@@ -1,7 +1,7 @@
 // Definitions for members_file.hpp.
 #pragma once
 
-#include <kvilt/detail/ring/open/members_file.hpp>
+#include <kvilt/detail/ring/membership/members_file.hpp>
 
 namespace kvilt::cluster {
 

@@ -1,8 +1,8 @@
 // A round of background anti-entropy, split into short steps.
 #pragma once
 
-#include <kvilt/detail/ring/maintenance/dirty_replicas.hpp>
-#include <kvilt/detail/ring/maintenance/replica_repairer.hpp>
+#include <kvilt/detail/ring/repair/dirty_replicas.hpp>
+#include <kvilt/detail/ring/repair/replica_repairer.hpp>
 
 #include <cstdint>
 

@@ -5,7 +5,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/env/store_files.hpp>
-#include <kvilt/detail/ring/placement/member_table.hpp>
+#include <kvilt/detail/ring/membership/member_table.hpp>
 #include <kvilt/env/file_system.hpp>
 
 #include <algorithm>
@@ -55,5 +55,5 @@ private:
 } // namespace kvilt::cluster
 
 #ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/detail/ring/open/members_file.ipp>
+#include <kvilt/detail/ring/membership/members_file.ipp>
 #endif

@@ -1,7 +1,7 @@
 // Definitions for member_plan.hpp.
 #pragma once
 
-#include <kvilt/detail/ring/placement/member_plan.hpp>
+#include <kvilt/detail/ring/membership/member_plan.hpp>
 
 namespace kvilt::cluster {
 

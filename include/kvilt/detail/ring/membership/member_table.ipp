@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/floats.hpp>
-#include <kvilt/detail/ring/placement/member_table.hpp>
+#include <kvilt/detail/ring/membership/member_table.hpp>
 
 namespace kvilt::cluster {
 

@@ -1,8 +1,8 @@
 // Salvages the readable data of a damaged node by sending it to the other replicas.
 #pragma once
 
-#include <kvilt/detail/ring/maintenance/throttle.hpp>
 #include <kvilt/detail/ring/member.hpp>
+#include <kvilt/detail/ring/repair/throttle.hpp>
 
 #include <algorithm>
 #include <optional>

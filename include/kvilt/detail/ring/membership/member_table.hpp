@@ -103,5 +103,5 @@ private:
 } // namespace kvilt::cluster
 
 #ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/detail/ring/placement/member_table.ipp>
+#include <kvilt/detail/ring/membership/member_table.ipp>
 #endif

@@ -13,11 +13,11 @@
 #pragma once
 
 #include <kvilt/detail/engine/read/scrubber.hpp>
-#include <kvilt/detail/ring/maintenance/anti_entropy_round.hpp>
-#include <kvilt/detail/ring/maintenance/expiry_reclaimer.hpp>
-#include <kvilt/detail/ring/maintenance/member_changes.hpp>
-#include <kvilt/detail/ring/maintenance/rebuild.hpp>
+#include <kvilt/detail/ring/membership/member_changes.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
+#include <kvilt/detail/ring/repair/anti_entropy_round.hpp>
+#include <kvilt/detail/ring/repair/expiry_reclaimer.hpp>
+#include <kvilt/detail/ring/repair/rebuild.hpp>
 #include <kvilt/ring/maintain_options.hpp>
 
 #include <algorithm>

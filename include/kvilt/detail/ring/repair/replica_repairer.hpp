@@ -12,7 +12,7 @@
 
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
-#include <kvilt/detail/ring/maintenance/throttle.hpp>
+#include <kvilt/detail/ring/repair/throttle.hpp>
 
 #include <algorithm>
 #include <cstdint>

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/ring/placement/member_table.hpp>
+#include <kvilt/detail/ring/membership/member_table.hpp>
 
 #include <algorithm>
 #include <compare>
@@ -146,5 +146,5 @@ std::uint64_t remaining_moves(const Placement& placement) {
 } // namespace kvilt::cluster
 
 #ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/detail/ring/placement/member_plan.ipp>
+#include <kvilt/detail/ring/membership/member_plan.ipp>
 #endif
