@@ -124,17 +124,17 @@ public:
     /// @retval Errc::closed The store has been closed.
     Result<void> stop(NodeId node) {
         KVILT_TRY(cluster_.check());
-        const auto impatience = cluster_->before_stopping(node, Cluster::Files::needed);
+        const auto impatience = cluster_->lifecycle().before_stopping(node, cluster::NodeFiles::needed);
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(check(node));
-        KVILT_TRY(cluster_->check_stoppable(node));
+        KVILT_TRY(cluster_->lifecycle().check_stoppable(node));
         cluster_->nodes().drain();
         const auto reserve = cluster_->opener().use_reserve();
         if (cluster_->node_slot(node).is_running())
-            (void)cluster_->begin_generation(node); // on failure, closing the node reports the error
+            (void)cluster_->lifecycle().begin_generation(node); // on failure, closing the node reports the error
         const auto stopped = cluster_->node_slot(node).detach();
         cluster_->node_slot(node).change_record([](auto& record) { record.stopped = true; });
-        return stopped == nullptr ? Result<void>{} : cluster_->close_detached(node, *stopped);
+        return stopped == nullptr ? Result<void>{} : cluster_->lifecycle().close_detached(node, *stopped);
     }
 
     /// Simulates a process crash on one node by stopping it without writing or syncing anything. Unlike a node stopped
@@ -145,10 +145,10 @@ public:
     /// @retval Errc::closed The store has been closed.
     Result<void> crash(NodeId node) {
         KVILT_TRY(cluster_.check());
-        const auto impatience = cluster_->before_stopping(node, Cluster::Files::abandoned);
+        const auto impatience = cluster_->lifecycle().before_stopping(node, cluster::NodeFiles::abandoned);
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(check(node));
-        KVILT_TRY(cluster_->check_stoppable(node));
+        KVILT_TRY(cluster_->lifecycle().check_stoppable(node));
         (void)cluster_->node_slot(node).detach();
         return {};
     }

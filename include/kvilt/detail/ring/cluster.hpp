@@ -5,21 +5,18 @@
 #include <kvilt/core/stats.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/cluster_scan.hpp>
-#include <kvilt/detail/ring/in_parallel.hpp>
 #include <kvilt/detail/ring/key_context.hpp>
 #include <kvilt/detail/ring/load_meter.hpp>
-#include <kvilt/detail/ring/membership/member_plan.hpp>
-#include <kvilt/detail/ring/membership/node_members.hpp>
+#include <kvilt/detail/ring/membership/member_table_updater.hpp>
 #include <kvilt/detail/ring/node/long_stamps.hpp>
+#include <kvilt/detail/ring/open/node_lifecycle.hpp>
 #include <kvilt/detail/ring/open/node_opener.hpp>
-#include <kvilt/detail/ring/open/ring_identity.hpp>
 #include <kvilt/detail/ring/ring_nodes.hpp>
 #include <kvilt/ring/reports.hpp>
 #include <kvilt/ring/request_options.hpp>
 
 #include <algorithm>
 #include <cstdint>
-#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -31,16 +28,7 @@
 namespace kvilt::cluster {
 
 template <class Ring>
-class MemberChanges;
-template <class Ring>
 class RepairScheduler;
-
-// The result of Cluster::change_members().
-struct ChangedMembers {
-    MemberTable table{};
-    bool applied = false; // the table includes the requested change
-    bool settled = false; // no shards remain to be moved
-};
 
 // A Backend: see docs/design/backend.md.
 //
@@ -67,45 +55,11 @@ public:
         const auto reserve = opening.use_reserve();
         KVILT_TRY(opening.open_directory(options.partition));
         auto cluster = std::unique_ptr<Cluster>(new Cluster(std::move(options), std::move(opening)));
-        KVILT_TRY(cluster->isolate_disks());
-        KVILT_TRY(cluster->opening_.begin(cluster->nodes_.placement()));
-        cluster->nodes_.grow(cluster->placement().nodes());
-        KVILT_TRY(cluster->start_nodes());
-        KVILT_TRY(cluster->opening_.create_manifest());
-        if (marks_first_ttl<C> && cluster->ttl_state_.in_use()) KVILT_TRY(cluster->opening_.add_ttl_marker());
-        (void)cluster->share_generations(); // a node that misses them learns them later
-        cluster->deliver_hints_after_opening();
-        if constexpr (members_can_change<Ring>) // if a source is down, the moves complete when the change is resumed
-            (void)cluster->complete_moves([](const auto&, std::size_t) {});
-        if constexpr (copies_can_change<Ring>) KVILT_TRY(MemberChanges<Ring>(*cluster).change_replication_factor());
-        if constexpr (!Ring::has_leader)
-            if (cluster->opening_.reads_may_miss()) {
-                KVILT_TRY(cluster->reconcile_for_read_quorum());
-                cluster->opening_.set_all_written();
-                KVILT_TRY(cluster->begin_generation());
-            }
-        if constexpr (isolates_disks<Ring>)
-            if (cluster->nodes_.supervisor() != nullptr) KVILT_TRY(cluster->scheduler().start_healing());
+        KVILT_TRY(cluster->lifecycle().start_ring());
         return cluster;
     }
 
-    // Without close(), this does at most one write per node, to record the shutdown. A node that cannot record it is
-    // reconciled with the others after the next open.
-    ~Cluster() {
-        std::list<Supervisor::Impatience> impatience;
-        KVILT_TRY_BLOCK {
-            impatience = before_stopping_all();
-            nodes_.drain();
-        }
-        KVILT_CATCH(...) {}
-        scheduler_->stop();
-        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
-            const std::unique_ptr<Node> member = node_slot(NodeId{node}).detach();
-            if (member == nullptr || node_slot(NodeId{node}).lacks_dropped_writes()) continue;
-            KVILT_TRY_BLOCK { (void)member->metadata().mark_ended(*environment_.clock); }
-            KVILT_CATCH(...) {}
-        }
-    }
+    ~Cluster() { lifecycle().abandon_ring(); }
 
     // ---- The Backend interface. The store's own coordinator, called the front, runs these requests.
 
@@ -231,7 +185,8 @@ public:
         if constexpr (marks_first_ttl<C>)
             if (request.deadline != no_deadline && !ttl_state_.in_use()) {
                 KVILT_TRY(ttl_state_.enable(opening_));
-                if (nodes_.supervisor() == nullptr) share_ttl_marker(); // otherwise the scheduler waits for the disks
+                if (nodes_.supervisor() == nullptr)
+                    lifecycle().share_ttl_marker(); // otherwise the scheduler waits for the disks
             }
         bool must_prune = false;
         const auto write_once = [&](Coordinator& coordinator) -> Result<WriteSummary> {
@@ -342,7 +297,7 @@ public:
             else
                 return {};
         }));
-        if constexpr (members_can_change<Ring>) return catch_up_if_behind();
+        if constexpr (members_can_change<Ring>) return members().catch_up_if_behind();
         return {};
     }
     Result<std::uint64_t> verify() const {
@@ -361,7 +316,7 @@ public:
         bool any = false;
         const Supervisor::Impatience impatience(nodes_.supervisor());
         (void)nodes_.each([&](NodeId node, Node& member) -> Result<void> {
-            if (is_congested(node)) return {};
+            if (nodes_.is_congested(node)) return {};
             if (std::exchange(any, true))
                 sum.add(member.engine().stats());
             else
@@ -371,36 +326,9 @@ public:
         return sum;
     }
 
-    Result<void> close() {
-        const auto impatience = before_stopping_all();
-        nodes_.drain();
-        scheduler_->stop();
-        const auto reserve = opening_.use_reserve();
-        (void)begin_generation(); // on failure, closing the affected node reports the error
-        std::vector<std::unique_ptr<Node>> members;
-        std::vector<std::shared_ptr<NodeDisk>> disks;
-        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
-            if (const IsolatedNode* const isolated = node_slot(NodeId{node}).isolated())
-                disks.push_back(isolated->current_run().disk);
-            members.push_back(node_slot(NodeId{node}).detach());
-        }
-        const auto close_one = [&](std::size_t number) -> Result<void> {
-            if (members[number] == nullptr) return {};
-            return close_detached(NodeId{static_cast<std::uint32_t>(number)}, *members[number]);
-        };
-        auto results = in_parallel(environment_.executor, members.size(), close_one);
-        for (const auto& disk : disks)
-            if (disk != nullptr && disk->is_fenced()) return disk->fenced_error();
-        for (Result<void>& closed : results) KVILT_TRY(std::move(closed));
-        return {};
-    }
+    Result<void> close() { return lifecycle().close_ring(); }
 
-    // ---- Access for ClusterAdmin and RepairScheduler
-
-    // Records a clean close only if the node has all writes. Otherwise, its next run is compared with the others.
-    Result<void> close_detached(NodeId node, Node& member) const {
-        return node_slot(node).lacks_dropped_writes() ? member.engine().close() : member.close();
-    }
+    // ---- The parts of the ring, for administration and repair
 
     RingNodes<Ring>& nodes() noexcept { return nodes_; }
     const typename Ring::Placement& placement() const noexcept { return nodes_.placement(); }
@@ -422,249 +350,15 @@ public:
     }
 
     RepairScheduler<Ring>& scheduler() noexcept { return *scheduler_; }
-
-    // ---- Slow and hung disks
-
-    // A node that is skipped or fails to store the marker gets it at its next start.
-    void share_ttl_marker() {
-        (void)nodes_.each([this](NodeId, Node& member) -> Result<void> {
-            if constexpr (isolates_disks<Ring>)
-                if (nodes_.supervisor() != nullptr && isolated_disk_of(member.engine()).measure().stalled_us > 100'000)
-                    return {};
-            return ttl_state_.share_marker(member.metadata());
-        });
-    }
-
-    bool is_congested(NodeId node) const {
-        if (nodes_.supervisor() == nullptr) return false;
-        const NodeSlot<Ring>* const slot = find_slot(node);
-        return slot != nullptr && slot->is_congested();
-    }
-
-    // Work that makes clients wait while it calls every node must pass this check first. The caller must hold
-    // operator_mutex() or members_mutex.
-    Result<void> check_none_congested(NodeId except = no_node) const {
-        for (std::uint32_t number = 0; number < placement().nodes(); ++number)
-            if (NodeId{number} != except && node_slot(NodeId{number}).is_congested())
-                return failure(
-                    Errc::unavailable, "wait for all nodes",
-                    "node " + std::to_string(number) +
-                        " has a slow or hung disk: wait until it recovers, or replace() or remove() it first");
-        return {};
-    }
-
-    // Bounds the time for which stopping `node` waits for its disk, and for work that holds the operator's lock. If the
-    // node's files are still needed and its disk is not known to be slow, that disk gets the full timeout. Keep the
-    // result until the node has stopped.
-    enum class Files : bool { abandoned, needed };
-    std::list<Supervisor::Impatience> before_stopping(NodeId node, Files files) const {
-        std::list<Supervisor::Impatience> impatience;
-        if constexpr (isolates_disks<Ring>) {
-            if (nodes_.supervisor() == nullptr) return impatience;
-            if (files == Files::abandoned) impatience.emplace_back(nodes_.supervisor());
-            const NodeSlot<Ring>* const slot = find_slot(node);
-            const auto disk = slot != nullptr ? slot->isolated()->current_run().disk : nullptr;
-            if (disk == nullptr) {
-                // A restart on a disk that is still slow would hold the operator's lock for many calls.
-                if (const NodeRecord record = slot != nullptr ? slot->record() : NodeRecord(); record.stalled)
-                    nodes_.disks().fence(record.directory);
-                return impatience;
-            }
-            std::uint64_t timeout_us = to_us(nodes_.slow_disk_options().disk_timeout);
-            if (files == Files::abandoned || slot->is_congested())
-                timeout_us = std::min(timeout_us, Supervisor::impatient_timeout_us);
-            impatience.emplace_back(nodes_.supervisor(), disk->directory(), timeout_us);
-        }
-        return impatience;
-    }
-
-    // A node cannot be stopped while a client's thread is stuck inside it, which only an unsynced write can be.
-    Result<void> check_stoppable([[maybe_unused]] NodeId node) const {
-        if constexpr (isolates_disks<Ring>)
-            if (node_slot(node).is_congested())
-                if (const auto disk = node_slot(node).isolated()->current_run().disk; disk && disk->has_inline_call())
-                    return failure(Errc::unavailable, "stop node",
-                                   "an unsynced write to node " + std::to_string(node.number) +
-                                       " is stuck in the kernel: try again when it has returned");
-        return {};
-    }
-
-    // Checks whether a node that is down could be started, without starting it.
-    Result<void> check_startable(NodeId node) const {
-        if constexpr (P::on_disk) {
-            KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, false));
-            return opening_.admit(node, *engine);
-        }
-        return failure(Errc::not_found, "open node", "the node kept its data only in memory");
-    }
-    // Opens a node from its files. Errc::not_found or Errc::corruption: the node must be rebuilt.
-    Result<std::unique_ptr<Node>> open_existing(NodeId node) {
-        KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, false));
-        if constexpr (P::on_disk) {
-            KVILT_TRY(opening_.admit(node, *engine));
-            KVILT_TRY(opening_.ring_identity().advance_generation(node, *engine));
-        }
-        if constexpr (members_can_change<Ring>) KVILT_TRY(adopt_newer_members(*engine));
-        return open_member(node, std::move(engine));
-    }
-    // Opens a node with a new, empty engine. Its directory must not contain an engine.
-    Result<std::unique_ptr<Node>> create_empty(NodeId node) {
-        KVILT_TRY_ASSIGN(engine, opening_.open_engine(node, true));
-        return open_member(node, std::move(engine));
-    }
-    Result<void> mark_complete(NodeId node, Node& member) {
-        if constexpr (P::on_disk) KVILT_TRY(opening_.ring_identity().replace_node(node, member.engine()));
-        return member.metadata().set_complete();
-    }
-
-    // Starts a new generation on every running node, or only on `one`, and announces it; see RingIdentity. Continues
-    // after an error and returns the first one.
-    Result<void> begin_generation(NodeId one = no_node) {
-        if constexpr (P::on_disk) {
-            RingIdentity& identity = opening_.ring_identity();
-            std::vector<NodeId> begun;
-            Result<void> first = nodes_.each([&](NodeId node, Node& member) -> Result<void> {
-                if (one != no_node && one != node) return {};
-                KVILT_TRY(identity.write_generation(node, member.engine()));
-                begun.push_back(node);
-                return {};
-            });
-            const auto make_durable = [&](std::size_t number) {
-                Result<void> done = failure(Errc::unavailable, "begin generation", "the node is down");
-                node_slot(begun[number]).with([&](Node& member) { done = member.metadata().make_durable(); });
-                return done;
-            };
-            std::vector<Result<void>> durable = in_parallel(environment_.executor, begun.size(), make_durable);
-            for (std::size_t number = 0; number < begun.size(); ++number)
-                if (durable[number])
-                    identity.publish_generation(begun[number]);
-                else if (first)
-                    first = std::move(durable[number]);
-            KVILT_TRY(first);
-        }
-        return share_generations();
-    }
-    // Stores the current generations on every running node.
-    Result<void> share_generations() {
-        if constexpr (P::on_disk)
-            return nodes_.each(
-                [&](NodeId node, Node& member) { return opening_.ring_identity().save(node, member.engine()); });
-        return {};
-    }
-
     NodeOpener<Ring>& opener() noexcept { return opening_; }
-    // Removes all files of a node, which must be down.
-    Result<void> remove_files(NodeId node) { return opening_.remove_files(node); }
-
-    // ---- Tombstone purge
-
-    // Removes tombstones and prunes vector clocks that are identical on all replicas, and returns the number of keys
-    // affected. Adds its network traffic to `bytes`. Errc::unavailable: a node is down or has undelivered hints.
-    // Requires operator_mutex().
-    Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0}) {
-        KVILT_TRY(check_none_congested());
-        std::uint64_t lowest_epoch = front_->fence_epoch(); // the lowest fence epoch of any node
-        for (std::uint32_t node = 0; node < placement().nodes(); ++node) {
-            bool ready = !known(NodeId{node});
-            node_slot(NodeId{node}).with([&](auto& member) {
-                ready = member.hints().count() == 0;
-                lowest_epoch = std::min(lowest_epoch, member.metadata().fence_epoch());
-                front_->learn_fence_epoch(member.metadata().fence_epoch()); // so that the purge picks an unused epoch
-            });
-            if (!ready) return failure(Errc::unavailable, "purge", "a node is down or has undelivered hints");
-        }
-        KVILT_TRY(begin_generation()); // an older backup would resurrect purged keys, so it must be detectable
-        std::optional<typename Gate::Closed> closed; // the fence would fail requests in flight
-        const auto hold_requests = [&](bool hold) { hold ? void(closed.emplace(nodes_.gate())) : closed.reset(); };
-        typename Ring::Purge operation(*front_, begin, end, hold_requests, lowest_epoch);
-        upkeep_.has_tombstones.store(false);
-        const Result<void> purged = operation.run();
-        closed.reset();
-        bytes += operation.bytes();
-        if (!purged) upkeep_.has_tombstones.store(true);
-        KVILT_TRY(purged);
-        return operation.purged_keys();
-    }
-
-    // ---- Membership changes
-
-    // Returns true while a membership change is unfinished. With leaders, no shard is marked as moving between batches,
-    // so the remaining moves must be counted.
-    bool members_are_changing() const {
-        if constexpr (Ring::has_leader && Ring::has_member_table)
-            if (placement().members_version() != 0 && !placement().is_moving())
-                return remaining_moves(placement()) != 0;
-        return placement().is_moving();
-    }
-
-    // Replaces the member table; see MemberTableOperation.
-    Result<ChangedMembers> change_members(const MemberChange& change, std::size_t moves_max,
-                                          const std::vector<NodeId>& lost = {}) {
-        ChangedMembers changed;
-        {
-            const typename Gate::Closed closed(nodes_.gate());
-            const Result<void> done = scheduler_->repairer().retry_after_fence([&]() -> Result<void> {
-                typename Ring::ChangeMembers operation(*front_, change, moves_max, lost);
-                KVILT_TRY(operation.run());
-                changed = {operation.table(), operation.applied(), operation.settled()};
-                return {};
-            });
-            if (!done) (void)catch_up_with_members(); // so that the other nodes continue without the failed one
-            KVILT_TRY(done);
-        }
-        if (changed.table.version != 0) KVILT_TRY(opening_.save_members(changed.table));
-        return changed;
-    }
-
-    // Has each node in turn copy the shards that are moving to it. Calls see(const Operation&, moves) after each node.
-    template <class See>
-    Result<void> receive_shards(See see) {
-        return nodes_.each([&](NodeId, auto& member) -> Result<void> {
-            if (!member.receives_shards()) return {};
-            const std::size_t moves = member.received_moves();
-            auto operation = member.receive_shards();
-            const Result<void>& done = operation.run();
-            see(operation, done ? moves : 0);
-            KVILT_TRY(done);
-            return member.finish_receiving(operation);
-        });
-    }
-
-    // Like receive_shards(), but in a ring with leaders it also commits the moves. A new replica votes only after that.
-    template <class See>
-    Result<void> complete_moves(See see) {
-        KVILT_TRY(receive_shards(see));
-        if constexpr (Ring::has_leader)
-            if (placement().is_moving()) KVILT_TRY(change_members({}, 0));
-        return {};
-    }
-
-    // Stores the current member table on all running nodes other than `except`. A node that has missed a change rejects
-    // all requests until then, because they carry the new version. The gate must be closed.
-    Result<void> catch_up_with_members(NodeId except = no_node) {
-        Result<void> first;
-        for (std::uint32_t node = 0; node < placement().nodes(); ++node)
-            if (NodeId{node} != except && known(NodeId{node}))
-                node_slot(NodeId{node}).with([&](auto& member) {
-                    if (auto done = member.catch_up_with_members(); !done && first) first = std::move(done);
-                });
-        return first;
-    }
-
-    // Like catch_up_with_members(), but takes the lock and closes the gate, and only if a node is behind.
-    Result<void> catch_up_if_behind() {
-        const std::lock_guard lock(operator_mutex_);
-        bool behind = false;
-        (void)nodes_.each([&](NodeId, auto& member) -> Result<void> {
-            behind = behind || !member.knows_members();
-            return {};
-        });
-        if (!behind) return {};
-        const typename Gate::Closed closed(nodes_.gate());
-        return catch_up_with_members();
-    }
+    NodeLifecycle<Ring> lifecycle() noexcept { return NodeLifecycle<Ring>(*this); }
+    MemberTableUpdater<Ring> members() noexcept { return MemberTableUpdater<Ring>(*this); }
+    const Options& options() const noexcept { return options_; }
+    const Environment& environment() const noexcept { return environment_; }
 
 private:
+    friend NodeLifecycle<Ring>; // for context() and start_front()
+
     Cluster(Options options, NodeOpener<Ring>&& opening)
         : options_(std::move(options)), environment_(opening.environment()),
           nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)),
@@ -676,42 +370,8 @@ private:
                 nodes_.lag_observer(), &ttl_state_};
     }
 
-    Result<void> isolate_disks() {
-        if constexpr (isolates_disks<Ring>) {
-            if (!environment_.executor->dedicates_threads()) return {};
-            replication::SlowDiskOptions options;
-            if constexpr (requires { options_.replication.slow_disks; }) options = options_.replication.slow_disks;
-            KVILT_TRY_ASSIGN(disks, opening_.isolate_disks(options));
-            KVILT_TRY(nodes_.isolate(std::move(disks), *environment_.executor, options));
-        }
-        return {};
-    }
-
-    std::list<Supervisor::Impatience> before_stopping_all() const {
-        std::list<Supervisor::Impatience> all;
-        if (nodes_.supervisor() == nullptr) return all;
-        const typename Gate::Pass pass(nodes_.gate());
-        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node)
-            all.splice(all.end(), before_stopping(NodeId{node}, Files::needed));
-        return all;
-    }
-
-    Result<void> start_nodes() {
-        std::uint64_t time = 0;
-        std::uint64_t fence_epoch = placement().members_version();
-        std::vector<std::unique_ptr<Engine>> engines = opening_.take_engines();
-        for (std::uint32_t node = 0; node < engines.size(); ++node) {
-            if constexpr (P::on_disk) node_slot(NodeId{node}).set_directory(opening_.directory_of(NodeId{node}));
-            if (engines[node] == nullptr) {
-                node_slot(NodeId{node}).set_down_reason(*opening_.down_reason(NodeId{node}));
-                continue;
-            }
-            NodeMetadata<P> metadata(*engines[node]);
-            KVILT_TRY_ASSIGN(last_time, metadata.read("time"));
-            KVILT_TRY_ASSIGN(fenced, metadata.read("era"));
-            time = std::max(time, last_time);
-            fence_epoch = std::max(fence_epoch, fenced);
-        }
+    // Creates the front, given the latest stamp time and fence epoch that any node has stored.
+    void start_front(std::uint64_t time, std::uint64_t fence_epoch) {
         stamp_clock_ = std::make_unique<typename Ring::StampClock>(ClockOf<C>::options(options_.conflict), time);
         const auto incarnation = static_cast<std::uint32_t>(environment_.random->next() >> 33);
         front_.emplace(front(), incarnation, nodes_.placement(), nodes_.network(), *environment_.clock, *stamp_clock_,
@@ -721,90 +381,6 @@ private:
         front_->set_election_locks(&nodes_.election_locks());
         front_->set_lag_observer(nodes_.lag_observer());
         front_->set_ttl_state(&ttl_state_);
-        if (marks_first_ttl<C> ? opening_.has_ttl_marker() : has_deadlines<C>) ttl_state_.set_in_use();
-        return start_all(std::move(engines));
-    }
-
-    // Starts the nodes whose engines are open, with a single sync per node for all startup metadata.
-    Result<void> start_all(std::vector<std::unique_ptr<Engine>> engines) {
-        std::vector<std::unique_ptr<Node>> members(engines.size());
-        std::vector<Result<void>> started(engines.size());
-        for (std::uint32_t node = 0; node < engines.size(); ++node) {
-            if (engines[node] == nullptr) continue;
-            auto member = prepare_member(NodeId{node}, std::move(engines[node]));
-            if (member)
-                members[node] = std::move(*member);
-            else
-                started[node] = std::unexpected(std::move(member).error());
-        }
-        const auto make_durable = [&](std::size_t node) -> Result<void> {
-            if (members[node] == nullptr) return std::move(started[node]);
-            return members[node]->metadata().make_durable();
-        };
-        started = in_parallel(environment_.executor, members.size(), make_durable);
-        bool any = false;
-        Result<void> first;
-        for (std::uint32_t node = 0; node < members.size(); ++node) {
-            if (!started[node]) {
-                if (!opening_.can_go_on_without(started[node].error())) return started[node];
-                node_slot(NodeId{node}).set_down_reason(started[node].error());
-                if (first) first = std::move(started[node]);
-            } else if (members[node] != nullptr) {
-                if constexpr (P::on_disk) opening_.ring_identity().publish_generation(NodeId{node});
-                node_slot(NodeId{node}).attach(std::move(members[node]));
-                any = true;
-            }
-        }
-        return any ? Result<void>{} : first;
-    }
-
-    // Also moves the node to the current fence epoch, in case it missed a fence while it was down.
-    Result<std::unique_ptr<Node>> open_member(NodeId node, std::unique_ptr<Engine> engine) {
-        KVILT_TRY_ASSIGN(member, prepare_member(node, std::move(engine)));
-        KVILT_TRY(member->metadata().make_durable());
-        return member;
-    }
-    Result<std::unique_ptr<Node>> prepare_member(NodeId node, std::unique_ptr<Engine> engine) {
-        KVILT_TRY_ASSIGN(member, Node::prepare(node, std::move(engine), context()));
-        if constexpr (marks_first_ttl<C>) KVILT_TRY(ttl_state_.share_marker(member->metadata()));
-        if (member->metadata().fence_epoch() < front_->fence_epoch())
-            KVILT_TRY(member->enter_fence_epoch(front_->fence_epoch()));
-        return member;
-    }
-
-    // Runs during open() if existing data was written to fewer replicas than the current read quorum relies on.
-    Result<void> reconcile_for_read_quorum() {
-        const Result<void> repaired = scheduler_->repairer().reconcile_members();
-        if (repaired) return {};
-        return failure(Errc::unavailable, "open store",
-                       "existing data is on fewer replicas than the new read quorum requires, and repairing it needs "
-                       "all nodes to be running (" +
-                           repaired.error().message() +
-                           "): open the store with its previous policies and repair or rebuild the nodes first");
-    }
-
-    // Delivers the hints left by the previous run, and prunes long vector clocks. Failures are left to the next repair.
-    void deliver_hints_after_opening() {
-        bool must_prune = false;
-        for (std::uint32_t node = 0; node < placement().nodes(); ++node)
-            node_slot(NodeId{node}).with([&](Node& member) { must_prune |= member.hints().has_long_stamps(); });
-        scheduler_->deliver_hints_to(no_node);
-        std::uint64_t bytes = 0;
-        if (must_prune && placement().copies() == Ring::Replication::replication_factor) (void)purge(bytes);
-    }
-
-    // Call this before starting a node with `engine`. If an interrupted change reached only that node, the other nodes
-    // adopt its newer member table, unless they cannot write. A table from another ring is ignored here, and makes the
-    // node refuse to start.
-    Result<void> adopt_newer_members(Engine& engine) {
-        KVILT_TRY_ASSIGN(table, read_member_table(NodeMetadata<P>(engine)));
-        if (!table || table->version <= placement().members_version() || !placement().accepts(*table)) return {};
-        const typename Gate::Closed closed(nodes_.gate());
-        nodes_.grow(table->members.size());
-        nodes_.placement().adopt(*table);
-        front_->learn_fence_epoch(table->version);
-        (void)catch_up_with_members();
-        return {};
     }
 
     // Called by writes that produce a long vector clock. Only one call in 1,024 runs a purge, because the clock may be
@@ -814,7 +390,7 @@ private:
         const std::unique_lock lock(operator_mutex_, std::try_to_lock);
         if (!lock) return false; // the lock's holder may be waiting for this thread to leave a node
         std::uint64_t bytes = 0;
-        return purge(bytes).has_value();
+        return scheduler_->repairer().purge(bytes).has_value();
     }
     [[gnu::noinline]] bool must_prune_at(Bytes key) const {
         bool must_prune = false;
@@ -829,14 +405,10 @@ private:
     std::invoke_result_t<Act&, Coordinator&> coordinate(NodeId via, Act act) const {
         if (via == front()) return act(*front_);
         std::optional<std::invoke_result_t<Act&, Coordinator&>> result;
-        if (NodeSlot<Ring>* const slot = find_slot(via))
+        if (NodeSlot<Ring>* const slot = nodes_.find_slot(via))
             slot->with([&](Node& member) { result.emplace(act(member.coordinator())); });
         if (result) return std::move(*result);
         return failure(Errc::unavailable, "coordinate", "node " + std::to_string(via.number) + " is down");
-    }
-    NodeSlot<Ring>* find_slot(NodeId node) const {
-        const typename Gate::Pass pass(nodes_.gate());
-        return known(node) ? &node_slot(node) : nullptr;
     }
     // Like coordinate(), but if the quorum fails because replicas are still receiving the shard, waits and retries.
     template <class Act>

@@ -10,6 +10,7 @@
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -55,6 +56,11 @@ public:
     // Whether the node belongs to the ring, running or not.
     bool known(NodeId node) const noexcept { return node.number < slots_.size() && placement_.is_member(node); }
     NodeSlot<Ring>& slot(NodeId node) const noexcept { return static_cast<NodeSlot<Ring>&>(*slots_[node.number]); }
+    // Null for a node that does not belong to the ring. Takes its own gate pass.
+    NodeSlot<Ring>* find_slot(NodeId node) const {
+        const typename Gate::Pass pass(gate());
+        return known(node) ? &slot(node) : nullptr;
+    }
     std::size_t slot_count() const noexcept { return slots_.size(); }
 
     Liveness liveness(NodeId node) const override {
@@ -85,6 +91,24 @@ public:
 
     NodeDisks& disks() const noexcept { return *isolation_->disks; }
     const replication::SlowDiskOptions& slow_disk_options() const noexcept { return isolation_->options; }
+
+    bool is_congested(NodeId node) const {
+        if (supervisor() == nullptr) return false;
+        const NodeSlot<Ring>* const found = find_slot(node);
+        return found != nullptr && found->is_congested();
+    }
+
+    // Work that makes clients wait while it calls every node must pass this check first. The caller must hold
+    // operator_mutex() or members_mutex.
+    Result<void> check_none_congested(NodeId except = no_node) const {
+        for (std::uint32_t number = 0; number < placement().nodes(); ++number)
+            if (NodeId{number} != except && slot(NodeId{number}).is_congested())
+                return failure(
+                    Errc::unavailable, "wait for all nodes",
+                    "node " + std::to_string(number) +
+                        " has a slow or hung disk: wait until it recovers, or replace() or remove() it first");
+        return {};
+    }
 
     // Runs the operation behind a client's call. The caller must hold a gate pass.
     template <class Op>

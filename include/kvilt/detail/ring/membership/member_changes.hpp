@@ -41,9 +41,9 @@ public:
         const Lock lock(cluster_);
         if (!placement().is_member(node)) {
             stop(node);
-            (void)cluster_.remove_files(node); // on failure, the next join removes them
+            (void)cluster_.opener().remove_files(node); // on failure, the next join removes them
         }
-        (void)cluster_.share_generations(); // lets the ring detect a stale backup of the node
+        (void)cluster_.lifecycle().share_generations(); // lets the ring detect a stale backup of the node
         return joined;
     }
 
@@ -56,9 +56,9 @@ public:
         KVILT_TRY(check_member(node));
         MemberChange change{.kind = MemberChange::Kind::remove, .node = node};
         {
-            const auto impatience = cluster_.before_stopping(node, Cluster<Ring>::Files::abandoned);
+            const auto impatience = cluster_.lifecycle().before_stopping(node, NodeFiles::abandoned);
             const Lock lock(cluster_);
-            KVILT_TRY(cluster_.check_none_congested(node));
+            KVILT_TRY(cluster_.nodes().check_none_congested(node));
             KVILT_TRY_ASSIGN(lost, prepare_removal(change));
             if (!lost.empty()) { // no shard can move yet, because a lost node may be its source or its receiver
                 bool settled = false;
@@ -74,7 +74,7 @@ public:
     Result<RebuildReport> replace(NodeId node, NodeSpec spec) {
         KVILT_TRY(check_member(node));
         KVILT_TRY(check_capacity(spec.capacity));
-        const auto impatience = cluster_.before_stopping(node, Cluster<Ring>::Files::abandoned);
+        const auto impatience = cluster_.lifecycle().before_stopping(node, NodeFiles::abandoned);
         const Lock lock(cluster_);
         cluster_.opener().keep_path(spec);
         if (cluster_.opener().is_in(node, spec))
@@ -191,7 +191,7 @@ private:
                     Errc::unavailable, "change members",
                     name_of(node) +
                         " is down: start() it first, or, if it is lost, replace(), rebuild() or remove() it");
-        return cluster_.check_none_congested();
+        return cluster_.nodes().check_none_congested();
     }
     // Call this under the same lock as the removal itself, or maintenance could restart the node in between.
     Result<void> check_removable(NodeId dead) const {
@@ -227,7 +227,7 @@ private:
         if (!is_hung && !slot.record().stalled) return lost;
         MemberTable table = placement().members();
         KVILT_TRY(apply(change, table));
-        KVILT_TRY(cluster_.check_stoppable(change.node));
+        KVILT_TRY(cluster_.lifecycle().check_stoppable(change.node));
         slot.change_record([](NodeRecord& record) { record.stalled = false; });
         (void)slot.detach();
         return lost;
@@ -241,13 +241,14 @@ private:
             cluster_.nodes().grow(node.number + 1);
         }
         KVILT_TRY(cluster_.opener().prepare_directory(node, spec, placement()));
-        auto member = cluster_.create_empty(node);
-        Result<void> begun = member ? cluster_.mark_complete(node, **member) : std::unexpected(member.error());
+        auto member = cluster_.lifecycle().create_empty(node);
+        Result<void> begun =
+            member ? cluster_.lifecycle().mark_complete(node, **member) : std::unexpected(member.error());
         if (begun) {
             cluster_.node_slot(node).attach(std::move(*member));
         } else {
             if (member) member->reset();
-            (void)cluster_.remove_files(node); // so that the directory can be used again
+            (void)cluster_.opener().remove_files(node); // so that the directory can be used again
         }
         return begun;
     }
@@ -275,12 +276,12 @@ private:
         KVILT_TRY(repairer().reconcile_members());
         auto& identity = cluster_.opener().ring_identity();
         identity.set_written(std::max(copies, placement().copies())); // no client writes until the change completes
-        KVILT_TRY(cluster_.begin_generation());                       // also syncs the reconciled data
+        KVILT_TRY(cluster_.lifecycle().begin_generation());           // also syncs the reconciled data
         cluster_.nodes().grow(table.members.size());
         KVILT_TRY(move_until_usable(change));
         identity.set_copies(copies);
         cluster_.opener().set_all_written();
-        return cluster_.begin_generation();
+        return cluster_.lifecycle().begin_generation();
     }
     Result<void> move_until_usable(MemberChange change) {
         MoveReport report;
@@ -338,9 +339,10 @@ private:
             report.cells += operation.received();
             report.bytes += operation.bytes();
         };
-        (void)cluster_.receive_shards(count); // a dead source must not block its own removal
+        (void)cluster_.members().receive_shards(count); // a dead source must not block its own removal
         const Result<void> changed = change_table(change, settled);
-        const Result<void> received = cluster_.complete_moves(count); // a failed change may have reached some nodes
+        const Result<void> received =
+            cluster_.members().complete_moves(count); // a failed change may have reached some nodes
         KVILT_TRY(changed);
         KVILT_TRY(received);
         KVILT_TRY(erase_given_up());
@@ -353,12 +355,12 @@ private:
             if (placement().members_version() == 0) {
                 // Releases that predate the member table refuse a ring with more generations than initial nodes.
                 cluster_.opener().ring_identity().grow(front() + 1);
-                KVILT_TRY(cluster_.share_generations());
+                KVILT_TRY(cluster_.lifecycle().share_generations());
             }
         const std::size_t moves_max = lost.empty() ? shards_per_batch() : 0;
         if constexpr (Ring::P::durable) // syncing now shortens the sync for which requests have to wait
             (void)cluster_.nodes().each([](NodeId, Node& member) { return member.engine().sync(); });
-        KVILT_TRY_ASSIGN(changed, cluster_.change_members(change, moves_max, lost));
+        KVILT_TRY_ASSIGN(changed, cluster_.members().change_members(change, moves_max, lost));
         if (changed.applied) change.kind = MemberChange::Kind::none;
         settled = changed.settled;
         return {};

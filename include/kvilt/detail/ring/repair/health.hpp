@@ -27,7 +27,7 @@ public:
         for (std::uint32_t node = 0; node < nodes(); ++node)
             if (cluster_.known(NodeId{node}) && !check_running(NodeId{node})) check_down(NodeId{node});
         if (cluster_.network().any_cut()) check_links();
-        if (cluster_.members_are_changing()) check_moves();
+        if (cluster_.members().members_are_changing()) check_moves();
         return std::move(problems_);
     }
 

@@ -37,7 +37,7 @@ Result<std::vector<NodeId>> lost_nodes(Cluster<Ring>& cluster, NodeId except) {
                            "node " + std::to_string(number) +
                                " has a hung disk and may hold data that no other node has: wait until it returns, or "
                                "stop() it to accept the loss");
-        const auto startable = cluster.check_startable(other);
+        const auto startable = cluster.lifecycle().check_startable(other);
         if (startable || startable.error() == Errc::locked || startable.error() == Errc::incompatible)
             return failure(Errc::unavailable, "find lost nodes",
                            "node " + std::to_string(number) + " is down and may hold data that no other node has: " +
@@ -62,9 +62,9 @@ public:
     // It receives the other nodes that are lost.
     Result<void> run(NodeId node, const std::function<Result<void>(const std::vector<NodeId>&)>& change_directory) {
         const auto reserve = cluster_.opener().use_reserve();
-        KVILT_TRY(cluster_.check_none_congested(node));
-        KVILT_TRY(cluster_.check_stoppable(node));
-        if (!change_directory) KVILT_TRY(cluster_.check_none_congested());
+        KVILT_TRY(cluster_.nodes().check_none_congested(node));
+        KVILT_TRY(cluster_.lifecycle().check_stoppable(node));
+        if (!change_directory) KVILT_TRY(cluster_.nodes().check_none_congested());
         if (!change_directory) KVILT_TRY(cluster_.opener().check_not_hung(node));
         cluster_.nodes().drain();
         KVILT_TRY_ASSIGN(lost, lost_nodes(cluster_, node));
@@ -77,15 +77,15 @@ public:
         throttle_.begin(sleeps ? cluster_.upkeep().environment.clock : nullptr, cluster_.upkeep().closing);
         if constexpr (Ring::has_member_table) {
             const typename Cluster<Ring>::Gate::Closed closed(cluster_.nodes().gate());
-            KVILT_TRY(cluster_.catch_up_with_members(node));
+            KVILT_TRY(cluster_.members().catch_up_with_members(node));
         }
         KVILT_TRY_ASSIGN(unsaved, retire_old_node(node, change_directory, report));
-        auto filled = change_directory ? Result<void>() : cluster_.remove_files(node);
+        auto filled = change_directory ? Result<void>() : cluster_.opener().remove_files(node);
         if (filled) filled = fill_new_node(node, unsaved.get(), report);
         if (!filled) return leave_incomplete(node, std::move(filled).error());
         report.rebuilt.push_back(node);
         report_ = std::move(report);
-        return cluster_.share_generations();
+        return cluster_.lifecycle().share_generations();
     }
 
     RebuildReport report() const {
@@ -184,19 +184,19 @@ private:
                            name_of(node) + " is running and may hold data that no other node has: rebuild " +
                                name_of(lost_.front()) + " first");
         if (node_slot.is_running()) return node_slot.detach();
-        auto reopened = cluster_.open_existing(node);
+        auto reopened = cluster_.lifecycle().open_existing(node);
         // Files that belong to another node, or that another store has open, are not lost.
         if (reopened || reopened.error() == Errc::incompatible || reopened.error() == Errc::locked) return reopened;
         return std::unique_ptr<Node>();
     }
 
     Result<void> fill_new_node(NodeId node, Node* unsaved, RebuildReport& report) {
-        KVILT_TRY_ASSIGN(member, cluster_.create_empty(node));
+        KVILT_TRY_ASSIGN(member, cluster_.lifecycle().create_empty(node));
         // With leaders, this also invalidates the votes that the node cast before it lost its data.
         KVILT_TRY(fence_old_requests(*member));
         if (unsaved != nullptr) KVILT_TRY(copy_to_successor(*unsaved, *member, report));
         KVILT_TRY(gather(*member, report));
-        KVILT_TRY(cluster_.mark_complete(node, *member));
+        KVILT_TRY(cluster_.lifecycle().mark_complete(node, *member));
         cluster_.node_slot(node).attach(std::move(member));
         return {};
     }
@@ -240,7 +240,7 @@ private:
             const auto& placement = cluster_.placement();
             if (!placement.is_moving()) return {};
             const NodeSpec spec = placement.members().members[node.number].spec;
-            KVILT_TRY(cluster_.change_members({MemberChange::Kind::replace, node, spec}, 0, lost_));
+            KVILT_TRY(cluster_.members().change_members({MemberChange::Kind::replace, node, spec}, 0, lost_));
         }
         return {};
     }

@@ -78,7 +78,7 @@ public:
     Result<RepairReport> repair() {
         const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
         const std::lock_guard lock(cluster_.operator_mutex());
-        KVILT_TRY(cluster_.check_none_congested());
+        KVILT_TRY(cluster_.nodes().check_none_congested());
         cluster_.nodes().drain();
         RepairReport report;
         DirtyReplicas dirty(cluster_);
@@ -101,13 +101,13 @@ public:
         report.exchanges = work.comparisons;
         report.cells = work.cells_sent + work.cells_received;
         report.bytes = work.bytes;
-        report.purged_keys = cluster_.purge(report.bytes).value_or(0); // on failure, the tombstones are kept
+        report.purged_keys = repairer().purge(report.bytes).value_or(0); // on failure, the tombstones are kept
         return report;
     }
 
     Result<std::uint64_t> count_differences() {
         const std::lock_guard lock(cluster_.operator_mutex());
-        KVILT_TRY(cluster_.check_none_congested());
+        KVILT_TRY(cluster_.nodes().check_none_congested());
         cluster_.nodes().drain();
         RepairWork work;
         const auto can_communicate = [this](NodeId a, NodeId b) { return repairer_.can_communicate(a, b); };
@@ -138,14 +138,14 @@ public:
         auto& slot = cluster_.node_slot(node);
         if (slot.is_running() || slot.record().stopped) return {};
         const auto reserve = cluster_.opener().use_reserve();
-        auto member = P::on_disk ? cluster_.open_existing(node)
+        auto member = P::on_disk ? cluster_.lifecycle().open_existing(node)
                                  : failure(Errc::not_found, "start node", "its data was only in memory: use rebuild()");
         if (!member) {
             slot.set_down_reason(member.error());
             return std::unexpected(std::move(member).error());
         }
         slot.attach(std::move(*member));
-        KVILT_TRY(cluster_.share_generations());
+        KVILT_TRY(cluster_.lifecycle().share_generations());
         RepairWork work;
         KVILT_TRY(repairer_.deliver_hints(no_node, node, work));
         if constexpr (Ring::has_leader) // a group without a leader catches up after its next election
@@ -231,7 +231,7 @@ private:
                scrub_files();
     }
 
-    bool is_none_congested() const { return cluster_.check_none_congested().has_value(); }
+    bool is_none_congested() const { return cluster_.nodes().check_none_congested().has_value(); }
 
     // ---- Recovery from slow and hung disks
 
@@ -242,7 +242,7 @@ private:
         const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
         if constexpr (marks_first_ttl<typename Ring::Conflict>)
             if (cluster_.ttl_state().in_use() && !std::exchange(has_shared_ttl_marker_, true))
-                cluster_.share_ttl_marker();
+                cluster_.lifecycle().share_ttl_marker();
         run_tasks({.bytes_max = 16_MiB, .compare_every = never},
                   [this] { return restart_stalled_nodes() || catch_up_followers() || repair_missed_writes(); });
     }
@@ -299,7 +299,7 @@ private:
             for (std::uint32_t number = 0; cluster_.nodes().supervisor() != nullptr && number < nodes(); ++number) {
                 const NodeId node{number};
                 IsolatedNode& follower = *cluster_.node_slot(node).isolated();
-                if (!follower.is_lagging() || cluster_.is_congested(node) || !cluster_.known(node)) continue;
+                if (!follower.is_lagging() || cluster_.nodes().is_congested(node) || !cluster_.known(node)) continue;
                 if (now_us() < cluster_.node_slot(node).record().next_catch_up_us) continue;
                 run_repair([&](RepairWork& work) {
                     follower.set_lagging(false);
@@ -360,7 +360,7 @@ private:
         if constexpr (P::on_disk)
             cluster_.node_slot(node).with([&](Node& member) { resumed = member.engine().resume(); });
         if constexpr (members_can_change<Ring>)
-            if (resumed) resumed = cluster_.catch_up_if_behind();
+            if (resumed) resumed = cluster_.members().catch_up_if_behind();
         report_.started += resumed.has_value();
         if (!resumed && resumed.error() == Errc::corruption && !has_lost_files(node)) return rebuild(node);
         if (resumed || !has_lost_files(node)) return resumed;
@@ -434,7 +434,7 @@ private:
 
     bool move_shards() {
         if constexpr (members_can_change<Ring>) {
-            const bool is_due = cluster_.upkeep().changes.load() == 0 && cluster_.members_are_changing();
+            const bool is_due = cluster_.upkeep().changes.load() == 0 && cluster_.members().members_are_changing();
             if (!is_due || now_us() < next_move_us_) return false;
             MoveReport moved;
             const Result<void> done = MemberChanges<Ring>(cluster_).move_next(moved);
@@ -509,7 +509,7 @@ private:
             if (cluster_.node_slot(NodeId{node}).liveness() == Liveness::suspect) return false;
         const ShardId end = std::min(shards, purge_from_ + std::max<ShardId>(shards / 16, 1));
         const std::lock_guard lock(cluster_.operator_mutex());
-        const auto purged = cluster_.purge(report_.bytes, purge_from_, end);
+        const auto purged = repairer().purge(report_.bytes, purge_from_, end);
         report_.purged_keys += purged.value_or(0);
         purge_from_ = purged ? end : shards;
         return true;

@@ -163,6 +163,37 @@ public:
         return result;
     }
 
+    // Removes tombstones and prunes vector clocks that are identical on all replicas, and returns the number of keys
+    // affected. Adds its network traffic to `bytes`. Errc::unavailable: a node is down or has undelivered hints.
+    Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0}) const {
+        KVILT_TRY(cluster_.nodes().check_none_congested());
+        std::uint64_t lowest_epoch = cluster_.front_coordinator().fence_epoch(); // the lowest fence epoch of any node
+        for (std::uint32_t node = 0; node < cluster_.nodes().placement().nodes(); ++node) {
+            bool ready = !cluster_.nodes().known(NodeId{node});
+            cluster_.nodes().slot(NodeId{node}).with([&](auto& member) {
+                ready = member.hints().count() == 0;
+                lowest_epoch = std::min(lowest_epoch, member.metadata().fence_epoch());
+                cluster_.front_coordinator().learn_fence_epoch(
+                    member.metadata().fence_epoch()); // so that the purge picks an unused epoch
+            });
+            if (!ready) return failure(Errc::unavailable, "purge", "a node is down or has undelivered hints");
+        }
+        KVILT_TRY(cluster_.lifecycle()
+                      .begin_generation()); // an older backup would resurrect purged keys, so it must be detectable
+        std::optional<typename Cluster<Ring>::Gate::Closed> closed; // the fence would fail requests in flight
+        const auto hold_requests = [&](bool hold) {
+            hold ? void(closed.emplace(cluster_.nodes().gate())) : closed.reset();
+        };
+        typename Ring::Purge operation(cluster_.front_coordinator(), begin, end, hold_requests, lowest_epoch);
+        cluster_.upkeep().has_tombstones.store(false);
+        const Result<void> purged = operation.run();
+        closed.reset();
+        bytes += operation.bytes();
+        if (!purged) cluster_.upkeep().has_tombstones.store(true);
+        KVILT_TRY(purged);
+        return operation.purged_keys();
+    }
+
 private:
     friend class RepairScheduler<Ring>;
     explicit ReplicaRepairer(Cluster<Ring>& cluster) : cluster_(cluster) {}

@@ -1,0 +1,131 @@
+// The steps of a membership change: replaces the member table on the running nodes, and has them copy their shards.
+#pragma once
+
+#include <kvilt/detail/ring/membership/member_plan.hpp>
+#include <kvilt/detail/ring/membership/node_members.hpp>
+#include <kvilt/detail/ring/ring_nodes.hpp>
+
+#include <cstdint>
+#include <mutex>
+#include <utility>
+#include <vector>
+
+namespace kvilt::cluster {
+
+template <class Ring>
+class Cluster;
+
+// The result of MemberTableUpdater::change_members().
+struct ChangedMembers {
+    MemberTable table{};
+    bool applied = false; // the table includes the requested change
+    bool settled = false; // no shards remain to be moved
+};
+
+// Has no state of its own. MemberChanges, rebuilds and the start of a node are made of these steps.
+template <class Ring>
+class MemberTableUpdater {
+    using P = typename Ring::P;
+    using Engine = engine::EngineOf<P>;
+    using Gate = typename RingNodes<Ring>::Gate;
+
+public:
+    explicit MemberTableUpdater(Cluster<Ring>& cluster) : cluster_(cluster), nodes_(cluster.nodes()) {}
+
+    // Returns true while a membership change is unfinished. With leaders, no shard is marked as moving between batches,
+    // so the remaining moves must be counted.
+    bool members_are_changing() const {
+        if constexpr (Ring::has_leader && Ring::has_member_table)
+            if (nodes_.placement().members_version() != 0 && !nodes_.placement().is_moving())
+                return remaining_moves(nodes_.placement()) != 0;
+        return nodes_.placement().is_moving();
+    }
+
+    // Replaces the member table; see MemberTableOperation.
+    Result<ChangedMembers> change_members(const MemberChange& change, std::size_t moves_max,
+                                          const std::vector<NodeId>& lost = {}) {
+        ChangedMembers changed;
+        {
+            const typename Gate::Closed closed(nodes_.gate());
+            const Result<void> done = cluster_.scheduler().repairer().retry_after_fence([&]() -> Result<void> {
+                typename Ring::ChangeMembers operation(cluster_.front_coordinator(), change, moves_max, lost);
+                KVILT_TRY(operation.run());
+                changed = {operation.table(), operation.applied(), operation.settled()};
+                return {};
+            });
+            if (!done) (void)catch_up_with_members(); // so that the other nodes continue without the failed one
+            KVILT_TRY(done);
+        }
+        if (changed.table.version != 0) KVILT_TRY(cluster_.opener().save_members(changed.table));
+        return changed;
+    }
+
+    // Has each node in turn copy the shards that are moving to it. Calls see(const Operation&, moves) after each node.
+    template <class See>
+    Result<void> receive_shards(See see) {
+        return nodes_.each([&](NodeId, auto& member) -> Result<void> {
+            if (!member.receives_shards()) return {};
+            const std::size_t moves = member.received_moves();
+            auto operation = member.receive_shards();
+            const Result<void>& done = operation.run();
+            see(operation, done ? moves : 0);
+            KVILT_TRY(done);
+            return member.finish_receiving(operation);
+        });
+    }
+
+    // Like receive_shards(), but in a ring with leaders it also commits the moves. A new replica votes only after that.
+    template <class See>
+    Result<void> complete_moves(See see) {
+        KVILT_TRY(receive_shards(see));
+        if constexpr (Ring::has_leader)
+            if (nodes_.placement().is_moving()) KVILT_TRY(change_members({}, 0));
+        return {};
+    }
+
+    // Stores the current member table on all running nodes other than `except`. A node that has missed a change rejects
+    // all requests until then, because they carry the new version. The gate must be closed.
+    Result<void> catch_up_with_members(NodeId except = no_node) {
+        Result<void> first;
+        for (std::uint32_t node = 0; node < nodes_.placement().nodes(); ++node)
+            if (NodeId{node} != except && nodes_.known(NodeId{node}))
+                nodes_.slot(NodeId{node}).with([&](auto& member) {
+                    if (auto done = member.catch_up_with_members(); !done && first) first = std::move(done);
+                });
+        return first;
+    }
+
+    // Like catch_up_with_members(), but takes the lock and closes the gate, and only if a node is behind.
+    Result<void> catch_up_if_behind() {
+        const std::lock_guard lock(cluster_.operator_mutex());
+        bool behind = false;
+        (void)nodes_.each([&](NodeId, auto& member) -> Result<void> {
+            behind = behind || !member.knows_members();
+            return {};
+        });
+        if (!behind) return {};
+        const typename Gate::Closed closed(nodes_.gate());
+        return catch_up_with_members();
+    }
+
+    // Call this before starting a node with `engine`. If an interrupted change reached only that node, the other nodes
+    // adopt its newer member table, unless they cannot write. A table from another ring is ignored here, and makes the
+    // node refuse to start.
+    Result<void> adopt_newer_members(Engine& engine) {
+        KVILT_TRY_ASSIGN(table, read_member_table(NodeMetadata<P>(engine)));
+        if (!table || table->version <= nodes_.placement().members_version() || !nodes_.placement().accepts(*table))
+            return {};
+        const typename Gate::Closed closed(nodes_.gate());
+        nodes_.grow(table->members.size());
+        nodes_.placement().adopt(*table);
+        cluster_.front_coordinator().learn_fence_epoch(table->version);
+        (void)catch_up_with_members();
+        return {};
+    }
+
+private:
+    Cluster<Ring>& cluster_;
+    RingNodes<Ring>& nodes_;
+};
+
+} // namespace kvilt::cluster
