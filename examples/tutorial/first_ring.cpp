@@ -6,8 +6,8 @@
 #include <iostream>
 
 using Ring = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, // each node has a memtable,
-                          kvilt::log::Mapped,                         // a write-ahead log
-                          kvilt::table::Lsm<>,                        // and an LSM tree
+                          kvilt::log::Written,                        // a write-ahead log
+                          kvilt::table::Lsm<kvilt::reads::Cached>,    // and an LSM tree
                           kvilt::partition::Slots<>,                  // keys are assigned to nodes by hash
                           kvilt::replication::Quorum<3, 2, 2>,        // N = 3, R = 2, W = 2
                           kvilt::conflict::LastWriteWins<>>;          // the newest version of a key wins
