@@ -43,7 +43,7 @@ template <class S>
 ///
 /// The entries are erased with a range tombstone, even on a full disk, and their space is reclaimed in the background.
 /// If the process crashes partway through, the map stays dropped, and the next call to drop_map() or drop_table()
-/// erases the remaining entries.
+/// erases the remaining entries. A ring erases the entries one at a time, which takes linear time.
 ///
 /// @return true if the map was dropped; false if there was no map with this name.
 /// @retval Errc::locked The map is still in use. Destroy all handles to it, and any batches that write to it, first.

@@ -23,6 +23,7 @@
 
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace kvilt {
 
@@ -159,6 +160,30 @@ public:
         KVILT_TRY(check_usable());
         return RingClient<typename Chosen::Ring>(detail::BackendRef<Backend>::during_call(*backend_), backend_->front())
             .template fetch<Value>(key, options);
+    }
+
+    /// Calls `visit(Bytes key, Fetched<Value>&)` for each key in `range` of a replicated store, in no particular order.
+    ///
+    /// Unlike scan(), this lists keys that have siblings, and holds only one page in memory. It is not a snapshot. The
+    /// visitor may write to the store but must not close it, and can return Visit::stop to end the call early.
+    ///
+    /// @retval other The errors of fetch(): Errc::incompatible, Errc::invalid_argument, Errc::unavailable,
+    ///     Errc::corruption, Errc::io, Errc::closed.
+    template <class Value = std::string, class Visitor>
+    [[nodiscard]] Result<void> fetch_each(const Range& range, Visitor&& visit, const ReadOptions& options = {}) const
+        requires replicated
+    {
+        KVILT_TRY(check_usable());
+        const detail::RunningCallback running(detail::identity_of(*backend_));
+        return backend_->bulk().for_each(range, options.level, KeySpace::user, [&](const auto& row) -> Result<bool> {
+            std::vector<std::string> siblings;
+            Fetched<Value> fetched{.context = row.read_siblings([&](Bytes one) { siblings.emplace_back(one); })};
+            for (const std::string& one : siblings) {
+                KVILT_TRY_ASSIGN(value, decode_value<Value>(one));
+                fetched.values.push_back(std::move(value));
+            }
+            return detail::wants_more(visit, row.key(), fetched);
+        });
     }
 
     /// Returns a RingClient that uses `node` as the coordinator of its requests.

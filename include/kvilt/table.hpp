@@ -55,7 +55,7 @@ template <class S>
 ///
 /// The rows are erased with a range tombstone, even on a full disk, and their space is reclaimed in the background. If
 /// the process crashes partway through, the table stays dropped, and the next call to drop_table() or drop_map() erases
-/// the remaining rows.
+/// the remaining rows. A ring erases the rows one at a time, which takes linear time.
 ///
 /// @return true if the table was dropped; false if there was no table with this name.
 /// @retval Errc::locked The table is still in use. Destroy all handles to it, and any batches that write to it, first.

@@ -217,10 +217,30 @@ public:
         KVILT_TRY(this->check_write());
         return change_row(row_of(key), options, [&](std::optional<Value>& value) -> Result<bool> {
             const bool present = value.has_value();
-            const bool writes = collections::run_change(change, value);
+            const bool writes = detail::run_change(change, value);
             KVILT_TRY(backend_.check()); // `change` may have closed the store
             return writes && (present || value);
         });
+    }
+
+    /// Reads, modifies and writes back the value of `key` on a ring with `conflict::VectorClock<>`.
+    ///
+    ///     carts.update("ann", unite, [](Cart& cart) { cart.insert("milk"); });
+    ///
+    /// `merge` turns the key's siblings into one value first. The arguments and the cost are as in Writes::update().
+    ///
+    /// @return true if the entry was written or erased; false if the key stayed absent or `change` returned false.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
+    template <class K = BracedKey, class Merge, class Change>
+        requires(!std::convertible_to<Change, PutOptions>)
+    [[nodiscard]] Answer<bool> update(const K& key, Merge&& merge, Change&& change, const PutOptions& options = {}) {
+        KVILT_TRY(this->check_write());
+        const std::optional<RowKey> row = row_of(key);
+        if (!row) return this->honor_sync(options, false);
+        return this->update_merged(*row, merge, change, options, [](const Value&) { return Result<void>(); });
     }
 
     /// Updates the value of `key` like update(), and returns a copy of the new value.
@@ -236,7 +256,7 @@ public:
     [[nodiscard]] Answer<std::optional<Value>> update_and_get(const K& key, Change&& change,
                                                               const PutOptions& options = {}) {
         std::optional<Value> written;
-        KVILT_TRY(update(key, collections::copying_result(change, written), options));
+        KVILT_TRY(update(key, detail::copying_result(change, written), options));
         return written;
     }
 
@@ -287,7 +307,10 @@ public:
         return this->honor_sync(options);
     }
 
-    /// Atomically removes all entries, like erase() with a query that selects everything. Not available on a ring.
+    /// Atomically removes all entries, like erase() with a query that selects everything.
+    ///
+    /// A ring instead scans the map and erases each entry with its siblings, by default on a quorum. That takes linear
+    /// time and is not atomic: entries written during the call may remain, and after an error you must call it again.
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
@@ -295,10 +318,12 @@ public:
     ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        collections::NeedsOneStore<S>();
-        return this->write([&](const Definition& current) {
-            return collections::erase_rows<S>(*backend_, all_rows(), current.fence, options);
-        });
+        if constexpr (S::template has<Capability::replicated>)
+            return this->clear_ring(options);
+        else
+            return this->write([&](const Definition& current) {
+                return collections::erase_rows<S>(*backend_, all_rows(), current.fence, options);
+            });
     }
 
     /// Atomically removes `key` and returns its value. Not available on a ring.
@@ -436,7 +461,6 @@ public:
 
     /// Returns the number of entries, like `query().count()`. This reads every entry, so it takes linear time.
     ///
-    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.

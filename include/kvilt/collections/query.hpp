@@ -339,18 +339,25 @@ public:
         return found;
     }
 
-    /// Counts the results. This reads every matching entry, so it takes linear time.
+    /// Counts the results. This reads every matching entry, so it takes linear time. A key with siblings counts once.
     ///
     /// @retval Errc::invalid_argument The token passed to after() came from a different query.
-    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] Answer<std::uint64_t> count() const {
-        KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
         std::uint64_t count = 0;
-        while (detail::step(rows, direction())) ++count;
-        KVILT_TRY(rows.status());
+        if constexpr (Source::Store::template has<Capability::siblings>) {
+            KVILT_TRY_ASSIGN(selection, selected());
+            auto rows = source_.stored_cursor(placed_key(), std::move(selection));
+            rows.keep_siblings();
+            while (count < rows_max_ && rows.next()) ++count;
+            KVILT_TRY(rows.status());
+        } else {
+            KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
+            while (detail::step(rows, direction())) ++count;
+            KVILT_TRY(rows.status());
+        }
         return count;
     }
 

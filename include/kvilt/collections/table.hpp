@@ -263,6 +263,26 @@ public:
         return update_row(find_key(first, rest...), options, change);
     }
 
+    /// Reads, modifies and writes back a row on a ring with `conflict::VectorClock<>`.
+    ///
+    /// `merge` turns the row's siblings into one row first. The arguments and the cost are as in Writes::update().
+    ///
+    /// @return true if the row was written or erased; false if it stayed absent or `change` returned false.
+    /// @retval Errc::invalid_argument `merge` or `change` modified the primary key.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
+    ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
+    ///     Errc::unavailable, Errc::unknown.
+    template <class Merge, class Change>
+        requires(!std::convertible_to<Change, PutOptions>)
+    [[nodiscard]] Answer<bool> update(Argument<partition> first, Argument<sort>... rest, Merge&& merge, Change&& change,
+                                      const PutOptions& options = {}) {
+        KVILT_TRY(this->check_write());
+        const std::optional<std::string> key = find_key(first, rest...);
+        if (!key) return this->honor_sync(options, false);
+        return this->update_merged(*key, merge, change, options, [&](const Row& row) { return check_key(row, *key); });
+    }
+
     /// Updates a row like update(), and returns a copy of the new row.
     ///
     /// @return The row that this call wrote, or an empty optional if it wrote nothing or erased the row.
@@ -276,7 +296,7 @@ public:
     [[nodiscard]] Answer<std::optional<Row>> update_and_get(Argument<partition> first, Argument<sort>... rest,
                                                             Change&& change, const PutOptions& options = {}) {
         std::optional<Row> written;
-        KVILT_TRY(update(first, rest..., collections::copying_result(change, written), options));
+        KVILT_TRY(update(first, rest..., detail::copying_result(change, written), options));
         return written;
     }
 
@@ -331,9 +351,10 @@ public:
         return this->honor_sync(options);
     }
 
-    /// Atomically removes all rows and index entries. Not available on a ring.
+    /// Atomically removes all rows and index entries.
     ///
-    /// Outside a transaction, the cost does not depend on the number of rows.
+    /// Outside a transaction, the cost does not depend on the number of rows. A ring erases the rows one at a time,
+    /// which is not atomic: see Map::clear().
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
@@ -341,11 +362,14 @@ public:
     ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        collections::NeedsOneStore<S>();
-        KVILT_TRY(catch_up_sequence());
-        KVILT_TRY(this->write(
-            [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, options); }));
-        return this->honor_sync(options);
+        if constexpr (S::template has<Capability::replicated>) {
+            return this->clear_ring(options);
+        } else {
+            KVILT_TRY(catch_up_sequence());
+            KVILT_TRY(this->write(
+                [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, options); }));
+            return this->honor_sync(options);
+        }
     }
 
     /// Atomically removes a row and returns it. Not available on a ring.
@@ -498,7 +522,6 @@ public:
 
     /// Returns the number of rows, like `query().count()`. This reads every row, so it takes linear time.
     ///
-    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.
@@ -791,18 +814,23 @@ private:
         });
     }
 
+    Result<void> check_key(const Row& updated, const std::string& key) const {
+        if (key_of(updated) == key) return {};
+        return failure(Errc::invalid_argument, "update",
+                       "the function changed the row's primary key: erase the row and put a new one instead");
+    }
+
     template <class Options, class Change>
     Result<bool> update_row(const std::optional<std::string>& key, const Options& options, Change& change) {
         collections::NeedsOneStore<S>();
         if (!key) return this->honor_sync(options, false);
         const auto checked = [&](std::optional<Row>& row) -> Result<bool> {
             const bool present = row.has_value();
-            const bool writes = collections::run_change(change, row);
+            const bool writes = detail::run_change(change, row);
             KVILT_TRY(backend_.check()); // `change` may have closed the store
             if (!writes || (!present && !row)) return false;
-            if (!row || key_of(*row) == *key) return true;
-            return failure(Errc::invalid_argument, "update",
-                           "the function changed the row's primary key: erase the row and put a new one instead");
+            if (row) KVILT_TRY(check_key(*row, *key));
+            return true;
         };
         const auto attempt = [&](const Definition& current) -> Result<bool> {
             if constexpr (collections::CommitsRows<Backend>)

@@ -52,8 +52,9 @@ struct Composition {
     /// The combined properties of the six policies, which are the input of the composition rules.
     static constexpr Facts facts =
         facts_of<M>() | facts_of<L>() | facts_of<T>() | facts_of<P>() | facts_of<R>() | facts_of<C>();
-    /// Every capability that at least one of the policies provides.
-    static constexpr Capabilities provides = facts.provides;
+    /// Every capability that at least one of the policies provides. A ring also merges its shards for scans.
+    static constexpr Capabilities provides =
+        facts.provides | Capabilities{Capability::ordered_placement}.when(facts.has(Capability::replicated));
 
     /// True if the composition provides the given capability.
     template <Capability one>

@@ -27,6 +27,9 @@ namespace kvilt::conflict {
 /// Sources: Shapiro et al., "Conflict-free Replicated Data Types", 2011 (PN-counter); Bieniusa et al., "An Optimized
 /// Conflict-free Replicated Set", 2012 (observed-remove set without tombstones).
 struct Crdt : VectorClock<> {
+    /// A copy cannot store values as they are, because every write must be a counter or set operation.
+    static void copied_counter(const Cell&) = delete;
+
     /// The underlying policy, whose siblings hold the set items and counter parts.
     using Siblings = VectorClock<>;
     /// The name of this policy in diagnostics.

@@ -8,6 +8,7 @@
 #include <kvilt/core/ring_ttl_options.hpp>
 #include <kvilt/detail/conflict/vector_clock_join.hpp>
 
+#include <optional>
 #include <span>
 #include <type_traits>
 #include <vector>
@@ -206,6 +207,33 @@ struct VectorClock {
         const detail::JoinSummary summary = detail::summarize_join(left, right, added);
         KVILT_TRY(check_limits(summary, kind));
         return detail::write_join(left, right, added, summary, scratch);
+    }
+
+    /// Returns the cell with which a copy from another store writes `siblings`, or a tombstone if there are none.
+    ///
+    /// All copies count as one writer. The cell uses the counters from `counter`, which must be positive, to `counter +
+    /// siblings.size()`, and supersedes every copied cell with lower counters. The result points into `scratch`.
+    ///
+    /// @retval Errc::invalid_argument The siblings exceed #siblings_value_bytes_max.
+    static Result<Cell> copied(std::uint64_t counter, std::span<const Bytes> siblings, Deadline deadline,
+                               std::string& scratch) {
+        detail::JoinSummary summary;
+        for (const Bytes sibling : siblings) summary.value_bytes += sibling.size();
+        KVILT_TRY(check_limits(summary, Kind::put));
+        scratch.clear();
+        coding::append_varint(scratch, detail::entry_bytes(detail::copy_actor, counter + siblings.size()));
+        detail::VectorWriter{scratch}.entry(detail::copy_actor, counter + siblings.size(), 0, 0);
+        std::size_t behind = siblings.size();
+        for (const Bytes sibling : siblings) detail::append_dot(scratch, 0, --behind, {sibling, deadline});
+        const std::size_t stamp = scratch.size();
+        for (const Bytes sibling : siblings) scratch.append(sibling);
+        return Cell{Kind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
+    }
+
+    /// Returns the highest counter of a cell that copied() made, or an empty optional if a node has written the cell.
+    static std::optional<std::uint64_t> copied_counter(const Cell& cell) noexcept {
+        const detail::VectorCursor first(detail::StampParts(cell.stamp).vector);
+        return first.actor() == detail::copy_actor ? std::optional(first.counter()) : std::nullopt;
     }
 
     /// Returns whether the version vector has too many idle entries, which are entries that no sibling refers to.

@@ -257,7 +257,8 @@ public:
     /// The visitor can return Visit::stop to end the scan early, or return `void` to visit every entry.
     ///
     /// @retval Errc::incompatible A key or value was stored as a type other than `Key` or `Value`.
-    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values.
+    /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use
+    ///     Store::fetch_each().
     /// @retval Errc::invalid_argument The consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.

@@ -9,6 +9,7 @@
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/core/range_batch.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/detail/front/merging_update.hpp>
 #include <kvilt/front/reads.hpp>
 
 #include <concepts>
@@ -147,6 +148,47 @@ public:
         if constexpr (!ValueStoredAsBytes<Expected>)
             if (written.has_value() && !*written) written = after_mismatch<Expected>(key, current, next, options);
         return written;
+    }
+
+    /// Reads, modifies and writes back the value of `key` on a ring with `conflict::VectorClock<>`.
+    ///
+    ///     store.update<Cart>("ann", unite, [](Cart& cart) { cart.insert("milk"); });
+    ///
+    /// The write replaces exactly the siblings that were read. It is not atomic: a concurrent write becomes a sibling,
+    /// which the next update merges. Costs one read and one write, plus a second read if the ring holds TTLs.
+    ///
+    /// @tparam Value The type that the value is stored as.
+    /// @param key The key to update.
+    /// @param merge Takes the siblings as a `std::vector<Value>` and returns one `Value`. It is called only if there
+    ///     are several, and must be commutative, associative and idempotent.
+    /// @param change A function that takes a `Value&` and is called only if the key exists, or one that takes a
+    ///     `std::optional<Value>&` and can also create or erase the key. It runs at most once, and returns `void`, or a
+    ///     `bool` that says whether to write.
+    /// @param options The level applies to both the read and the write. Without a new TTL, the longest one is kept.
+    /// @return true if the key was written or erased; false if it stayed absent or `change` returned false.
+    /// @retval Errc::incompatible A sibling was stored as a type other than `Value`.
+    /// @retval Errc::invalid_argument `options` has a context, or put() would reject the key or the value.
+    /// @retval Errc::closed The store is closed.
+    /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
+    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    template <class Value = std::string, class Merge, class Change, class Self = Derived>
+    [[nodiscard]] Answer<bool> update(KeyView key, Merge&& merge, Change&& change,
+                                      const typename Self::PutOptions& options = {}) {
+        KVILT_TRY(check_writable());
+        KVILT_TRY(check_no_row_key(key));
+        if constexpr (detail::can_update_merged<detail::BackendIn<Self>, Value, Merge>()) {
+            const auto decode = [](Bytes bytes) { return decode_value<Value>(bytes); };
+            const auto store = [&](const std::optional<Value>& value, const auto& replacing) {
+                return value ? this->write(key, *value, Always(), replacing)
+                             : this->write(key, NoValue(), Always(), replacing);
+            };
+            KVILT_TRY_ASSIGN(written,
+                             detail::update_merged<Value>(backend(), key, merge, change, options, decode, store));
+            if (written || !options.sync) return written;
+            KVILT_TRY(check_writable());
+            KVILT_TRY(backend().sync());
+        }
+        return false;
     }
 
     /// Applies all writes in `batch` atomically, even across shards and even if the process crashes.

@@ -114,6 +114,8 @@ struct ClientBackend {
         return left;
     }
 
+    Result<void> sync() const { return requests.ring()->sync(); } // for an update() that writes nothing
+    const auto& ttl_state() const { return requests.ring()->ttl_state(); }
     std::shared_ptr<void>& collections_in_use() const { return requests.ring()->collections_in_use(); }
 
     // Lets this object be used like a pointer. Generic code dereferences the backend because stores hold theirs by

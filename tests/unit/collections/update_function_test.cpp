@@ -1,5 +1,5 @@
 // Tests which functions update() accepts.
-#include <kvilt/detail/collections/update_function.hpp>
+#include <kvilt/detail/front/update_function.hpp>
 
 #include <doctest/doctest.h>
 
@@ -9,8 +9,8 @@
 
 namespace {
 
-using kvilt::collections::Modifies;
-using kvilt::collections::run_change;
+using kvilt::detail::Modifies;
+using kvilt::detail::run_change;
 
 void increment(int& n) { ++n; }
 

@@ -50,7 +50,7 @@ std::string row_of(const StoreKind& kind) {
     const bool has_replicas = all.has(Capability::replicated);
     const bool has_collections = !all.has(evicting) && !kind.holds_crdts;
     const bool has_queries = has_collections && all.has(ordered_keys);
-    const bool has_scans = has_queries && all.has(ordered_placement);
+    const bool has_scans = has_queries && (has_replicas || all.has(ordered_placement));
     const Facts expiring = kind.parts | kind.expiring;
     const bool can_expire = expiring.has(expires) && compose::explain(expiring).empty();
     std::string row = std::string("| ") + kind.store + " |";
@@ -80,10 +80,7 @@ TEST_CASE("the collections page lists which map and table operations each store 
          parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::None>(), overwrite, expiring},
         {"sharded with any other partition policy", parts_of<Art, log::Mapped, Ring<>, replication::None>(), overwrite,
          expiring},
-        {"replicated with `partition::Range` or `ScatterGather`",
-         parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::Quorum<>>(), last_write, expiring_last_write},
-        {"replicated with any other partition policy", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(),
-         last_write, expiring_last_write},
+        {"replicated", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write, expiring_last_write},
         {"replicated with `conflict::Crdt`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), crdts, crdts,
          true},
     };

@@ -126,7 +126,8 @@ TEST_CASE("siblings fail only the scans that reach them and a query's fetch() re
         store.put(key(n), "d").value();
     }
     carts.erase(39).value();
-    CHECK(carts.query().count().error() == Errc::siblings);
+    CHECK(carts.query().page().error() == Errc::siblings);
+    CHECK(carts.query().count().value() == 39);
     CHECK(carts.query().below(20).count().value() == 20);
     CHECK(other.query().count().value() == 40);
     CHECK(other.query().reverse().count().value() == 40);

@@ -89,8 +89,9 @@ template <class S>
 struct NeedsOneStore {
     static_assert(
         !S::template has<Capability::replicated>,
-        "kvilt: this operation needs compare-and-set or a multi-key commit, which a ring does not support: fetch() the "
-        "value and put() or erase() it with the returned context, or use a store without replication.");
+        "kvilt: this operation needs compare-and-set or a multi-key commit, which a ring does not support: use "
+        "update(key, merge, change) with vector clocks, put() with the context from fetch(), or a store without "
+        "replication.");
 };
 
 } // namespace collections

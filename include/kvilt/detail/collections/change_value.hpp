@@ -5,7 +5,7 @@
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/collection.hpp>
-#include <kvilt/detail/collections/update_function.hpp>
+#include <kvilt/detail/front/update_function.hpp>
 
 #include <optional>
 #include <string>

@@ -7,6 +7,7 @@
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
 #include <kvilt/detail/collections/siblings.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
+#include <kvilt/detail/front/merging_update.hpp>
 #include <kvilt/front/batch_writer.hpp>
 
 #include <memory>
@@ -193,6 +194,43 @@ protected:
         if constexpr (is_transaction<S>)
             if (!written.has_value() && backend_.is_open()) keep_first_error(*first_error_, written.error());
         return written;
+    }
+
+    // Implements update() with a merge function. check_row(const Value&) returns an error to refuse the changed row.
+    template <class Merge, class Change, class CheckRow>
+    Result<bool> update_merged(Bytes key, Merge& merge, Change& change, const typename Traits::PutOptions& options,
+                               CheckRow check_row) {
+        if constexpr (detail::can_update_merged<BackendOf<S>, Value, Merge>()) {
+            const auto decode = [&](Bytes bytes) -> Result<Value> {
+                KVILT_TRY(backend_.check());
+                return decode_row<Value>(*collection_, key, bytes);
+            };
+            const auto store = [&](const std::optional<Value>& row, const auto& replacing) ->
+                typename Traits::WriteResult {
+                    KVILT_TRY(backend_.check());
+                    if (row) KVILT_TRY(check_row(*row));
+                    return this->write([&](const Definition& current) {
+                        return row ? collections::put_value<S>(*backend_, *collection_, current, key, *row, replacing)
+                                   : collections::erase_value(*backend_, current, key, replacing);
+                    });
+                };
+            return honor_sync(options,
+                              detail::update_merged<Value>(*backend_, key, merge, change, options, decode, store));
+        } else {
+            return false;
+        }
+    }
+
+    // Implements clear() on a ring.
+    Result<void> clear_ring(const typename Traits::EraseOptions& options) {
+        static_assert(Provides<BackendOf<S>, Capability::embedded>,
+                      "kvilt: a DualStore cannot clear a map or table, so clear it in both of its stores.");
+        if (!options.context.empty())
+            return failure(Errc::invalid_argument, "clear", "a context belongs to a single key: omit it");
+        if (options.sync && !Provides<BackendOf<S>, Capability::syncs>) return detail::no_log_to_sync();
+        KVILT_TRY(
+            write([&](const Definition&) { return backend_->bulk().clear(prefix(row_prefix()), options.level); }));
+        return honor_sync(options);
     }
 
     Result<std::uint64_t> migrate_rows() {

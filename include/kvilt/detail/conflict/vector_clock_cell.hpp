@@ -28,6 +28,9 @@ constexpr Actor actor_of(NodeId node, std::uint32_t incarnation) noexcept {
     return Actor{node.number} << 32 | incarnation;
 }
 
+// The writer of values that were copied from another store. It sorts after every node.
+inline constexpr Actor copy_actor = actor_of(NodeId{no_node.number - 1}, 0);
+
 constexpr std::size_t varint_bytes(std::uint64_t value) noexcept {
     return (static_cast<std::size_t>(std::bit_width(value | 1)) + 6) / 7;
 }

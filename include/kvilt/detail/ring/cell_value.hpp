@@ -27,8 +27,8 @@ Result<bool> use_value(const Cell& cell, Use&& use) {
     } else {
         return failure(Errc::siblings, "read",
                        std::to_string(values) +
-                           " concurrent values: read them with fetch() and put() the resolved value with the returned "
-                           "context, or give conflict::VectorClock a merge function");
+                           " concurrent values: merge them with update(), read them with fetch(), list them with "
+                           "fetch_each() or query().fetch(), or give conflict::VectorClock a merge function");
     }
 }
 

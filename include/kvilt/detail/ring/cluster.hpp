@@ -4,6 +4,7 @@
 
 #include <kvilt/core/stats.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/ring/client/bulk_requests.hpp>
 #include <kvilt/detail/ring/cluster_scan.hpp>
 #include <kvilt/detail/ring/key_context.hpp>
 #include <kvilt/detail/ring/load_meter.hpp>
@@ -70,11 +71,11 @@ public:
     using ScanCursor = ClusterScan<Ring>;
     using ShardCursor = ScanCursor;
     // There is no global commit order, so the ring has no snapshots even though its memtables do.
-    static constexpr Capabilities provides = (P::MemTable::provides - Capabilities{Capability::snapshots}) |
-                                             P::LogKind::provides | P::Table::provides | Ring::Partition::provides |
-                                             Ring::Replication::provides | C::provides |
-                                             Capabilities{Capability::consistency_levels, Capability::embedded} |
-                                             Capabilities{Capability::files}.when(P::on_disk);
+    static constexpr Capabilities provides =
+        (P::MemTable::provides - Capabilities{Capability::snapshots}) | P::LogKind::provides | P::Table::provides |
+        Ring::Partition::provides | Ring::Replication::provides | C::provides |
+        Capabilities{Capability::consistency_levels, Capability::embedded, Capability::ordered_placement} |
+        Capabilities{Capability::files}.when(P::on_disk);
 
     static constexpr bool offers(ConsistencyLevel level) noexcept {
         using enum ConsistencyLevel;
@@ -338,6 +339,8 @@ public:
     Coordinator& front_coordinator() noexcept { return *front_; }
     kvilt::detail::InProcessNetwork& network() noexcept { return nodes_.network(); }
     auto& operator_mutex() noexcept { return operator_mutex_; } // held while nodes start, stop or are repaired
+    BulkRequests<Cluster> bulk() noexcept { return BulkRequests<Cluster>(*this); }
+    auto& copy_counter() noexcept { return copy_counter_; } // see BulkRequests
     auto& upkeep() noexcept { return upkeep_; }
     auto& ttl_state() const noexcept { return ttl_state_; }
     const auto& disk() const noexcept { return opening_.disk(); }
@@ -459,6 +462,7 @@ private:
     mutable NodeOpener<Ring> opening_; // holds the lock of the store's directory
     [[no_unique_address]] typename P::Threads::Mutex operator_mutex_{};
     typename P::Threads::template Atomic<std::uint32_t> prunings_{0};
+    typename P::Threads::template Atomic<std::uint64_t> copy_counter_{0};
     RingUpkeep<typename P::Threads> upkeep_{environment_};
     mutable LoadMeter<typename P::Threads> load_meter_{};
     std::shared_ptr<void> collections_in_use_{};

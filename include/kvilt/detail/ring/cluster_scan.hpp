@@ -27,9 +27,19 @@ struct PageCursor {
     std::size_t at = 0;
 };
 
+// Orders a heap of cursors so that the scan's next key is on top.
+struct ComesLater {
+    bool operator()(const PageCursor* a, const PageCursor* b) const noexcept {
+        const int order = a->page.pairs[a->at].first.compare(b->page.pairs[b->at].first);
+        return reverse ? order < 0 : order > 0;
+    }
+    bool reverse;
+};
+
 // A detail::Cursor without snapshot isolation: each page reflects the replicas at the time it was read, and every seek
 // or change of direction reads new pages. With an order-preserving partition policy, the scan reads the shards in
-// sequence; otherwise it merges all of them. Shards may be split or moved during the scan. Must not outlive the store.
+// sequence; otherwise it merges all of them, and holds a page of each. Shards may be split or moved during the scan.
+// Must not outlive the store.
 template <class Ring>
 class ClusterScan : public kvilt::detail::CursorBase<ClusterScan<Ring>> {
 public:
@@ -59,8 +69,9 @@ public:
     template <class Use>
     std::string read_siblings(Use&& use) const {
         cluster::for_each_sibling<C>(loaded_cell(), use);
-        return context_of<C>(key(), loaded_cell());
+        return context();
     }
+    std::string context() const { return context_of<C>(key(), loaded_cell()); }
 
 private:
     friend kvilt::detail::CursorBase<ClusterScan>;
@@ -73,6 +84,7 @@ private:
         reverse_ = direction == kvilt::detail::Direction::backward;
         pass_ = kvilt::detail::remainder(range_, direction, gap);
         cursors_.clear();
+        heap_.clear();
         passed_.reset();
         if (pass_.empty()) return false;
         const std::string first = reverse_ ? pass_.to.value_or("") : pass_.from;
@@ -83,21 +95,30 @@ private:
             for (ShardId shard = 0; shard < coordinator_->placement().shards(); ++shard)
                 cursors_.push_back({.shard = shard, .from = first});
         }
+        for (PageCursor& cursor : cursors_)
+            if (!enqueue(cursor)) return false;
         return find_entry();
     }
 
     bool advance(kvilt::detail::Direction) {
         ++current_->at;
-        return find_entry();
+        return enqueue(*current_) && find_entry();
+    }
+
+    // Adds the cursor to the heap, unless it has no more entries. Returns false after an error.
+    bool enqueue(PageCursor& cursor) {
+        if (!load(cursor)) return false;
+        if (cursor.at == cursor.page.pairs.size()) return true;
+        heap_.push_back(&cursor);
+        std::push_heap(heap_.begin(), heap_.end(), ComesLater{reverse_});
+        return true;
     }
 
     bool find_entry() {
-        current_ = nullptr;
-        if (!load_all()) return false;
-        for (PageCursor& cursor : cursors_)
-            if (cursor.at < cursor.page.pairs.size() && (current_ == nullptr || before(cursor, *current_)))
-                current_ = &cursor;
-        if (!inside()) return false;
+        if (heap_.empty()) return false;
+        std::pop_heap(heap_.begin(), heap_.end(), ComesLater{reverse_});
+        current_ = heap_.back();
+        heap_.pop_back();
         if constexpr (!C::total_order)
             if (!keeps_siblings_) {
                 if (auto used = cluster::use_value_of<C>(key(), loaded_cell(), [this](Bytes value) { value_ = value; });
@@ -126,16 +147,6 @@ private:
         return {Kind::put, stamp, whole.rest()};
     }
 
-    // Returns false at the end, and after an error.
-    bool load_all() {
-        bool any = false;
-        for (PageCursor& cursor : cursors_) {
-            if (!load(cursor)) return false;
-            any = any || cursor.at < cursor.page.pairs.size();
-        }
-        return any;
-    }
-
     // Loads pages until the cursor has an entry or runs out of shards. Returns false after an error.
     bool load(PageCursor& cursor) {
         while (cursor.at == cursor.page.pairs.size() && cursor.from) {
@@ -149,6 +160,7 @@ private:
             cursor.at = 0;
             if (only_) page_bytes_ = std::min(2 * page_bytes_, page_bytes_max);
             if (rows_ == KeySpace::user) hide_rows(cursor);
+            trim(cursor);
         }
         return true;
     }
@@ -205,12 +217,13 @@ private:
             cursor.from.emplace(reverse_ ? row_marker : rows_end);
     }
 
-    bool before(const PageCursor& a, const PageCursor& b) const noexcept {
-        const std::string& left = a.page.pairs[a.at].first;
-        const std::string& right = b.page.pairs[b.at].first;
-        return reverse_ ? left > right : left < right;
+    // Ends the cursor at the end of the range, even if only tombstones follow.
+    void trim(PageCursor& cursor) const {
+        auto& pairs = cursor.page.pairs;
+        for (; !pairs.empty() && !inside(pairs.back().first); pairs.pop_back()) cursor.from.reset();
+        if (cursor.from && !cursor.from->empty() && !inside(*cursor.from)) cursor.from.reset();
     }
-    bool inside() const noexcept { return reverse_ ? key() >= pass_.from : pass_.before_end(key()); }
+    bool inside(Bytes key) const noexcept { return reverse_ ? key >= pass_.from : pass_.before_end(key); }
 
     Coordinator* coordinator_;
     const RingNodes<Ring>* nodes_;
@@ -224,6 +237,7 @@ private:
     std::string value_{}; // of the current cell, if the policy can have siblings
     Range pass_{};        // the part of range_ that the current pass covers
     std::vector<PageCursor> cursors_{};
+    std::vector<PageCursor*> heap_{}; // the cursors that have an entry, except current_
     std::optional<ShardId> passed_{}; // see find_shard()
     PageCursor* current_ = nullptr;
     Result<void> status_{};

@@ -299,14 +299,17 @@ inline void merge_into(CatalogueRoot& root, const CatalogueRoot& other) {
     root.pages = std::max(root.pages, other.pages);
     root.first_generation = std::max(root.first_generation, other.first_generation);
     merge_into(root.names, other.names);
+    merge_into(root.dropping, other.dropping);
 }
 
 // Merges two conflicting catalogue entries for the same name on a ring. A collection's number is derived from its name,
 // so both entries describe the same rows, and the result must list the schemas of both. If the entries disagree on the
 // kind or key type, the later generation wins, and the program that wrote the losing entry can no longer open the
-// collection. Rings have no indexes, upgrades or drops to merge.
+// collection. The same holds if one of them is a drop. Rings have no indexes or upgrades to merge.
 inline void merge_into(CatalogueEntry& entry, CatalogueEntry other) {
-    if (other.generation > entry.generation) std::swap(entry, other);
+    // A drop wins a tie, because it may already have erased the rows.
+    if (std::pair(other.generation, other.kind.empty()) > std::pair(entry.generation, entry.kind.empty()))
+        std::swap(entry, other);
     if (entry.kind.empty() || entry.kind != other.kind || entry.key != other.key || entry.number != other.number ||
         is_tagged(entry.schemas[0].shape) != is_tagged(other.schemas[0].shape))
         return;

@@ -34,16 +34,31 @@ Result<void> rename(S& store, std::string_view kind, std::string_view from, std:
 KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, std::string_view name,
                              const RowWork& work);
 
+// The counterpart of erase_number() for a ring, which has no range tombstones.
+template <class Ring>
+Result<void> erase_number_on_ring(const RowWork& work, std::uint64_t number) {
+    Ring& ring = *static_cast<Ring*>(work.store);
+    for (const Bytes marker : {row_marker, table_marker})
+        KVILT_TRY(ring.bulk().clear(prefix(row_prefix(number, marker))));
+    return ring.sync(); // before the catalogue forgets the rows
+}
+
 template <class S>
 Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
     static_cast<void>(CanHoldCollections<S>());
-    static_cast<void>(NeedsOneStore<S>());
-    static_assert(Provides<BackendOf<S>, Capability::batches> || Provides<BackendOf<S>, Capability::type_erased> ||
-                      !Provides<BackendOf<S>, Capability::ordered_keys, Capability::conditional_writes>,
+    constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Capability::embedded>;
+    static_assert(is_ring || Provides<BackendOf<S>, Capability::batches> ||
+                      Provides<BackendOf<S>, Capability::type_erased> ||
+                      !Provides<BackendOf<S>, Capability::ordered_keys>,
                   "kvilt: a DualStore cannot drop a map or table, so drop it in both of its stores.");
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-    auto&& erased = collections::erase_type(detail::BackendAccess::backend(store));
-    return drop(catalogue, kind, name, {.backend = &erased, .erase = erase_number<>});
+    auto& backend = detail::BackendAccess::backend(store);
+    if constexpr (is_ring) {
+        return drop(catalogue, kind, name, {.erase = erase_number_on_ring<BackendOf<S>>, .store = &backend});
+    } else {
+        auto&& erased = collections::erase_type(backend);
+        return drop(catalogue, kind, name, {.backend = &erased, .erase = erase_number<>});
+    }
 }
 
 // Drops any index on exactly these fields, unless the program declares it. Returns whether an index was dropped.

@@ -21,6 +21,7 @@ struct WriteRequest {
     ConsistencyLevel level = ConsistencyLevel::standard;
     bool sync = false;
     Deadline deadline = no_deadline;
+    const Cell* cell = nullptr; // if set, a policy that needs the current value stores this cell instead of making one
 };
 
 // Observer for callers that do not need the written cell.
@@ -57,7 +58,7 @@ public:
             if (alive < needed) return refuse(alive, needed);
         }
         if constexpr (C::needs_current_value)
-            begin_update();
+            request_.cell == nullptr ? begin_update() : write_given_cell();
         else if (plan_->version_first)
             begin_versions();
         else
@@ -270,6 +271,11 @@ private:
         auto cell = C::write(nullptr, request_.context, stamp, request_.kind, request_.value, scratch_);
         if (!cell) return finish(std::unexpected(std::move(cell).error()));
         cell_ = *cell;
+        write_to_all();
+    }
+
+    [[gnu::noinline]] void write_given_cell() {
+        cell_ = *request_.cell;
         write_to_all();
     }
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <type_traits>
 
-namespace kvilt::collections {
+namespace kvilt::detail {
 
 template <class CallOperator>
 inline constexpr bool takes_rvalue_reference = false;
@@ -59,11 +59,11 @@ auto copying_result(Change& change, std::optional<Value>& written) {
     static_assert(std::copy_constructible<Value>,
                   "kvilt: update_and_get() returns a copy of the value, and this type cannot be copied. Use update().");
     return [&change, &written](std::optional<Value>& value) {
-        const bool writes = collections::run_change(change, value);
+        const bool writes = detail::run_change(change, value);
         written.reset(); // an earlier attempt may have set it
         if (writes && value) written.emplace(*value);
         return writes;
     };
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::detail
