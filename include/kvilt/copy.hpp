@@ -33,11 +33,12 @@ namespace kvilt {
 /// @retval Errc::conflict `from`, a local store without replication, was written to during the call. Start over with an
 ///     empty store.
 /// @retval Errc::incompatible `to` does not support a feature that the data uses, such as TTLs or indexes.
+/// @retval Errc::siblings A key has siblings, and `to` has no vector clocks. Merge them, and call copy() again.
 /// @retval Errc::invalid_argument An entry exceeds the size limits of `to`. The message names the key.
 /// @retval Errc::corruption `from` is damaged, and corrupt values may already have been copied. Empty `to` before you
 ///     try again.
 /// @retval Errc::closed One of the stores is closed.
-/// @retval other An error from reading `from` or writing `to`: Errc::read_only, Errc::full, Errc::io, Errc::siblings,
+/// @retval other An error from reading `from` or writing `to`: Errc::read_only, Errc::full, Errc::io,
 ///     Errc::unavailable, Errc::unknown.
 template <class From, class To>
     requires requires {
@@ -58,6 +59,55 @@ template <class From, class To>
     }
     KVILT_TRY(parts.finish());
     return parts.progress();
+}
+
+/// The result of compare().
+struct Differences {
+    /// The number of keys that only one store has, or whose values, siblings or TTLs differ.
+    std::uint64_t count = 0;
+    /// Up to 100 of these keys. The keys of rows include the prefix of their collection.
+    std::vector<std::string> keys{};
+};
+
+/// Compares all entries, maps, tables and TTLs of two stores of any type, for example before the cutover of a copy.
+///
+/// Nothing may write to either store during the call. Expiry times may differ by 100 ms. Costs a scan of each store
+/// and three lookups per key.
+///
+/// @retval Errc::closed One of the stores is closed.
+/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+template <class A, class B>
+    requires requires {
+        A::provides;
+        B::provides;
+    }
+[[nodiscard]] Result<Differences> compare(A& a, B& b) {
+    static_cast<void>(sizeof(detail::CanBeCopied<A>) + sizeof(detail::CanBeCopied<B>));
+    KVILT_TRY(detail::BackendAccess::check(a));
+    KVILT_TRY(detail::BackendAccess::check(b));
+    Differences found;
+    bool lists_b = false;
+    const auto compare_key = [&](const std::vector<std::string>& key) -> Result<void> {
+        for (int attempt = 0; attempt < 2; ++attempt) { // the value may expire between the two reads
+            KVILT_TRY_ASSIGN(in_a, collections::read_current(a, key));
+            if (lists_b && in_a[0].value) return {}; // already compared
+            KVILT_TRY_ASSIGN(in_b, collections::read_current(b, key));
+            if (in_a[0].equals(in_b[0])) return {};
+        }
+        if (++found.count <= 100) found.keys.push_back(key[0]);
+        return {};
+    };
+    Result<void> compared;
+    const auto visit = [&](Bytes key) {
+        if (key != collections::copy_state_key) compared = compare_key({std::string(key)});
+        return compared ? Visit::more : Visit::stop;
+    };
+    KVILT_TRY(collections::StoreKeys<A>::visit(a, {}, visit));
+    KVILT_TRY(compared);
+    lists_b = true;
+    KVILT_TRY(collections::StoreKeys<B>::visit(b, {}, visit));
+    KVILT_TRY(compared);
+    return found;
 }
 
 /// Copies a store while it is being written, then replays its changes until the application switches to the copy.

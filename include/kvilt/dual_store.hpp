@@ -123,6 +123,7 @@ private:
 /// empty, or contain only data from an earlier, unfinished migration of this kind.
 ///
 /// @retval Errc::exists `to` contains unrelated keys or a finished copy.
+/// @retval Errc::incompatible `to` is a ring, and `from` has a table with indexes.
 /// @retval Errc::invalid_argument `from` is a Database that wraps a remote store. Pass the remote store itself.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,

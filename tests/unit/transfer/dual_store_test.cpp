@@ -428,7 +428,7 @@ TEST_CASE("a copy replays a range erase in order on a target that cannot erase r
         changes.put("b-before", "new");
         changes.add({.key = "b", .cell = {.kind = Kind::range_tombstone, .value = "c"}});
         changes.put("b-after", "new");
-        target.write(changes, {.kind = "live copy"}).value();
+        target.write(changes, {}, {.kind = "live copy"}).value();
         changes.clear();
         changes.add({.key = "z", .cell = {.kind = Kind::range_tombstone}}); // no upper bound
         target.write(changes).value();
@@ -461,6 +461,7 @@ TEST_CASE("a table with an index cannot be copied to a ring") {
     const auto refused = copy(sorted, ring);
     REQUIRE(error_of(refused) == Errc::incompatible);
     CHECK(refused.error().subject.starts_with("a ring cannot hold the table orders"));
+    CHECK(!collections::scan_all(kvilt::detail::BackendAccess::backend(ring), all()).next()); // nothing was written
 }
 
 TEST_CASE("a value that expires while it is being copied from a ring does not lose its TTL") {

@@ -41,6 +41,7 @@ public:
         collections::CopyTarget<To> target(*to_);
         KVILT_TRY_ASSIGN(known, target.find_state(kind));
         if (!known || !known->complete) KVILT_TRY(collections::verify_source(*from_));
+        if (!known) KVILT_TRY(collections::check_collections_fit<To>(*from_));
         if (known) {
             state = std::move(*known);
             return {};
@@ -57,14 +58,15 @@ public:
         const auto copy_keys = [&]() -> Result<void> {
             KVILT_TRY_ASSIGN(values, collections::read_current(*from_, keys));
             Batch records;
+            collections::OtherSiblings others;
             for (std::size_t n = 0; n < keys.size(); ++n) {
                 if (!values[n].value) continue; // it has expired
-                values[n].add_to(records, keys[n]);
+                values[n].add_to(records, others, keys[n]);
                 state.pairs += !collections::is_catalogue_key(keys[n]);
                 state.bytes += keys[n].size() + values[n].value->size();
             }
             keys.clear();
-            return write(records);
+            return write(records, others);
         };
         state.pairs = state.bytes = 0;
         Result<void> copied;
@@ -81,12 +83,13 @@ public:
 
     Result<void> copy_part() {
         Batch records;
-        KVILT_TRY(collections::read_part(*from_, state, records, options_.memory_bytes_max));
+        collections::OtherSiblings others;
+        KVILT_TRY(collections::read_part(*from_, state, records, others, options_.memory_bytes_max));
         if (state.complete) KVILT_TRY(collections::verify_copied(*from_));
-        return write(records);
+        return write(records, others);
     }
-    Result<void> write(Batch& records) {
-        KVILT_TRY(collections::CopyTarget<To>(*to_).write(records, state));
+    Result<void> write(Batch& records, const collections::OtherSiblings& others = {}) {
+        KVILT_TRY(collections::CopyTarget<To>(*to_).write(records, others, state));
         if (options_.on_progress) options_.on_progress(progress());
         return check(); // on_progress may have closed a store
     }

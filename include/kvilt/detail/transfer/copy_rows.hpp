@@ -66,9 +66,30 @@ struct CopyState {
     std::uint64_t changes = 0;
 };
 
+template <class S>
+inline constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Capability::embedded>;
+
+// For keys with siblings, the values other than the one in the batch.
+using OtherSiblings = std::map<std::string, std::vector<std::string>, std::less<>>;
+
+// Returns the start of a key, for an error message.
+inline std::string printable_key(Bytes key) {
+    std::string name(key.substr(0, 100));
+    for (char& byte : name)
+        if (byte < ' ' || byte > '~') byte = '.';
+    return "key \"" + name + '"';
+}
+
 // ---- reading
 
-// Enumerates all keys of a store, including the rows of collections. A ring is read as a single shard.
+// A ring is read at a level that sees all of its acknowledged writes.
+template <class S>
+ReadAtOf<BackendOf<S>> newest_of([[maybe_unused]] S& store) {
+    if constexpr (is_ring<S>) return {.level = detail::BackendAccess::backend(store).bulk().read_level()};
+    return {};
+}
+
+// Enumerates all keys of a store, including the rows of collections.
 template <class S>
 struct StoreKeys {
     // A handle with fewer capabilities may hide TTLs, replicas, keys or files, which a copy would then silently ignore.
@@ -83,16 +104,14 @@ struct StoreKeys {
     static constexpr bool can_be_found = listed || S::template has<Capability::ordered_keys>;
 
     static std::size_t shards(S& store) {
-        if constexpr (S::template has<Capability::replicated>)
-            return 1;
+        if constexpr (is_ring<S>)
+            return detail::BackendAccess::backend(store).bulk().parts();
         else
             return collections::shard_count(detail::BackendAccess::backend(store));
     }
     static auto scan(S& store, std::size_t shard, Range range) {
-        if constexpr (S::template has<Capability::replicated>)
-            return collections::scan_all(detail::BackendAccess::backend(store), std::move(range));
-        else
-            return collections::shard_cursor(detail::BackendAccess::backend(store), shard, std::move(range));
+        return collections::shard_cursor(detail::BackendAccess::backend(store), shard, std::move(range),
+                                         collections::newest_of(store));
     }
 
     // Calls visit(Bytes key) for each key of a range, until it returns Visit::stop.
@@ -104,6 +123,7 @@ struct StoreKeys {
         } else {
             for (std::size_t shard = 0; shard < shards(store); ++shard) {
                 auto rows = scan(store, shard, range);
+                if constexpr (is_ring<S>) rows.keep_siblings();
                 while (rows.next())
                     if (visit(rows.key()) == Visit::stop) return {};
                 KVILT_TRY(rows.status());
@@ -152,19 +172,19 @@ bool may_have_ttls([[maybe_unused]] Backend& backend) {
     return true;
 }
 
-// Adds the cursor's current entry to the batch, together with its deadline.
+// Adds the cursor's current key to the batch, together with `value` and its deadline.
 template <class S, class Cursor>
-Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
+Result<void> add_scanned(S& from, Cursor& rows, Bytes value, Batch& to) {
     if constexpr (!S::template has<Capability::expires>) {
-        to.add({.key = rows.key(), .cell = {.value = rows.value()}});
+        to.add({.key = rows.key(), .cell = {.value = value}});
     } else if constexpr (Provides<BackendOf<S>, Capability::deadlines>) {
         const DeadlineStamp stamp(collections::system_deadline(detail::BackendAccess::backend(from), rows.cell()));
-        to.add({.key = rows.key(), .cell = {.stamp = stamp.bytes(), .value = rows.value()}});
+        to.add({.key = rows.key(), .cell = {.stamp = stamp.bytes(), .value = value}});
     } else if (!collections::may_have_ttls(detail::BackendAccess::backend(from))) {
-        to.add({.key = rows.key(), .cell = {.value = rows.value()}});
+        to.add({.key = rows.key(), .cell = {.value = value}});
     } else {
-        KVILT_TRY_ASSIGN(left, detail::BackendAccess::backend(from).ttl(rows.key(), {}));
-        if (left) to.add({.key = rows.key(), .cell = {.stamp = deadline_after(*left).bytes(), .value = rows.value()}});
+        KVILT_TRY_ASSIGN(left, detail::BackendAccess::backend(from).ttl(rows.key(), collections::newest_of(from)));
+        if (left) to.add({.key = rows.key(), .cell = {.stamp = deadline_after(*left).bytes(), .value = value}});
     }
     return {};
 }
@@ -172,16 +192,26 @@ Result<void> add_scanned(S& from, Cursor& rows, Batch& to) {
 // Adds roughly `bytes_max` bytes of entries to `records`. Each chunk uses a new scan, so that the source does not have
 // to retain old versions for long.
 template <class S>
-Result<void> read_part(S& from, CopyState& state, Batch& records, std::size_t bytes_max) {
+Result<void> read_part(S& from, CopyState& state, Batch& records, [[maybe_unused]] OtherSiblings& others,
+                       std::size_t bytes_max) {
     for (; state.shard < StoreKeys<S>::shards(from); ++state.shard, state.next.clear()) {
         auto rows = StoreKeys<S>::scan(from, state.shard, {state.next, std::nullopt});
+        if constexpr (S::template has<Capability::siblings>) rows.keep_siblings();
         while (rows.next()) {
             if (records.bytes().size() >= bytes_max) return {};
             state.next.assign(rows.key()).push_back('\0');
             if (rows.key() == copy_state_key) continue; // the source is itself an unfinished copy
-            KVILT_TRY(collections::add_scanned(from, rows, records));
+            Bytes value = rows.value();
+            if constexpr (S::template has<Capability::siblings>)
+                rows.read_siblings([&, is_first = true](Bytes one) mutable {
+                    if (std::exchange(is_first, false))
+                        value = one;
+                    else
+                        others[std::string(rows.key())].emplace_back(one);
+                });
+            KVILT_TRY(collections::add_scanned(from, rows, value, records));
             state.pairs += !is_catalogue_key(rows.key());
-            state.bytes += rows.key().size() + rows.value().size();
+            state.bytes += rows.key().size() + value.size();
         }
         KVILT_TRY(rows.status());
     }
@@ -193,14 +223,16 @@ Result<void> read_part(S& from, CopyState& state, Batch& records, std::size_t by
 struct CurrentValue {
     std::optional<std::string> value{};
     Deadline deadline = no_deadline;
+    std::vector<std::string> siblings{}; // other than `value`, which is the greatest; sorted
 
     // Deadlines are compared with a tolerance, because some stores report only the remaining TTL, after a delay.
     bool equals(const CurrentValue& other) const {
         constexpr Deadline tolerance_us = 100'000;
         const auto [first, last] = std::minmax(deadline, other.deadline);
-        return value == other.value && (!value || last - first <= tolerance_us);
+        return value == other.value && siblings == other.siblings && (!value || last - first <= tolerance_us);
     }
-    void add_to(Batch& batch, Bytes key) const {
+    void add_to(Batch& batch, OtherSiblings& others, Bytes key) const {
+        if (!siblings.empty()) others[std::string(key)] = siblings;
         const DeadlineStamp stamp(deadline);
         if (value)
             batch.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = *value}});
@@ -226,18 +258,44 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
         if constexpr (Provides<BackendOf<S>, Capability::deadlines>) {
             KVILT_TRY(backend.read(keys[n], {}, [&](const Record& record) { take(n, record); }));
         } else {
-            KVILT_TRY(detail::view_value(backend, keys[n], {}, [&](Bytes value) { values[n].value = value; }));
+            const auto at = collections::newest_of(from);
+            if constexpr (S::template has<Capability::siblings>) {
+                std::vector<std::string>& all = values[n].siblings;
+                KVILT_TRY(backend.read_siblings(keys[n], at, [&](Bytes one) { all.emplace_back(one); }));
+                if (all.empty()) continue;
+                std::sort(all.begin(), all.end());
+                values[n].value = std::move(all.back());
+                all.pop_back();
+            } else {
+                KVILT_TRY(detail::view_value(backend, keys[n], at, [&](Bytes value) { values[n].value = value; }));
+            }
             if constexpr (S::template has<Capability::expires>) {
                 if (!collections::may_have_ttls(backend)) continue;
-                KVILT_TRY_ASSIGN(left, backend.ttl(keys[n], {}));
+                KVILT_TRY_ASSIGN(left, backend.ttl(keys[n], at));
                 if (left)
                     values[n].deadline = DeadlineStamp::read({.stamp = deadline_after(*left).bytes()});
                 else
-                    values[n].value.reset(); // it has expired or been erased since it was read
+                    values[n] = {}; // it has expired or been erased since it was read
             }
         }
     }
     return values;
+}
+
+// Refuses the collections that a store of type To cannot hold, before anything is written to it.
+template <class To, class From>
+Result<void> check_collections_fit([[maybe_unused]] From& from) {
+    if constexpr (is_ring<To> && !is_ring<From>) {
+        std::vector<std::string> keys{std::string(map_catalogue_key)};
+        KVILT_TRY(StoreKeys<From>::visit(from, prefix(entry_key_prefix), [&](Bytes key) {
+            keys.emplace_back(key);
+            return Visit::more;
+        }));
+        KVILT_TRY_ASSIGN(values, collections::read_current(from, keys));
+        for (std::size_t n = 0; n < keys.size(); ++n)
+            if (values[n].value) KVILT_TRY(check_fits_ring(keys[n], *values[n].value));
+    }
+    return {};
 }
 
 // ---- writing
@@ -245,8 +303,8 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
 // Writes records from another store, with their deadlines, and saves the progress of the copy. If the target can commit
 // batches of any size, the progress is saved in the same batch as the records. Every batch then writes to the shard
 // that holds the progress, so the progress that survives a power failure is never ahead of the records. On other
-// targets, the progress is saved after the records. A crash then causes some records to be written again, which is
-// harmless.
+// targets, the progress is saved after the records, and a ring syncs in between. A crash then causes some records to be
+// written again, which is harmless.
 template <class S>
 class CopyTarget {
     using Backend = BackendOf<S>;
@@ -260,17 +318,21 @@ public:
     explicit CopyTarget(S& store) : store_(store), backend_(detail::BackendAccess::backend(store)) {}
 
     // `records` may write a key more than once. The call may modify the batch.
-    Result<void> write(Batch& records, const CopyState& state) {
+    Result<void> write(Batch& records, const OtherSiblings& others, const CopyState& state) {
         if (commits_any_size()) {
             records.add({.key = copy_state_key, .cell = {.value = ValueBytes<CopyState>(state)}});
-            return write(records);
+            return write(records, others);
         }
-        KVILT_TRY(write(records));
+        KVILT_TRY(write(records, others));
+        if constexpr (is_ring<S> && Provides<Backend, Capability::syncs>) KVILT_TRY(backend_.sync());
         return write_state(state);
     }
-    Result<void> write(Batch& records) {
+    Result<void> write(Batch& records, const OtherSiblings& others = {}) {
+        if (!others.empty() && !keeps_siblings()) return refuse_siblings(others.begin()->first);
         KVILT_TRY(prepare(records));
-        if constexpr (!commits)
+        if constexpr (is_ring<S>)
+            KVILT_TRY(write_to_ring(records, others));
+        else if constexpr (!commits)
             KVILT_TRY(write_in_parts(records));
         else if constexpr (type_erased)
             KVILT_TRY(commits_any_size() ? backend_.commit(records, Always(), WriteOptions())
@@ -282,14 +344,20 @@ public:
     }
 
     Result<void> write_state(const CopyState& state) {
-        KVILT_TRY(
-            backend_.write(copy_state_key, Bytes(ValueBytes<CopyState>(state)), Always(), typename S::PutOptions()));
+        const ValueBytes<CopyState> encoded(state);
+        const Bytes value(encoded);
+        if constexpr (is_ring<S>)
+            KVILT_TRY(backend_.bulk().overwrite(copy_state_key, {&value, 1}, no_deadline, true));
+        else
+            KVILT_TRY(backend_.write(copy_state_key, value, Always(), typename S::PutOptions()));
         return {};
     }
-    // Returns the state of an unfinished copy of this kind, or an empty optional if the store is empty. Fails with
-    // Errc::exists in all other cases.
-    Result<std::optional<CopyState>> find_state(Bytes kind) const {
-        KVILT_TRY_ASSIGN(state, detail::read_value<CopyState>(backend_, copy_state_key, {}));
+    // Starts an attempt. Returns the state of an unfinished copy of this kind, or an empty optional if the store is
+    // empty. Fails with Errc::exists in all other cases.
+    Result<std::optional<CopyState>> find_state(Bytes kind) {
+        if constexpr (is_ring<S>) KVILT_TRY(backend_.bulk().begin_copy(copy_state_key));
+        KVILT_TRY_ASSIGN(state,
+                         detail::read_value<CopyState>(backend_, copy_state_key, collections::newest_of(store_)));
         const char* reason = nullptr;
         if (!state) {
             KVILT_TRY_ASSIGN(empty, is_empty());
@@ -302,8 +370,9 @@ public:
             reason = "the new store contains a partial copy that was started by a different method: resume it with "
                      "that method, or start with an empty store";
         }
-        if (reason == nullptr) return state;
-        return failure(Errc::exists, "copy store", reason);
+        if (reason != nullptr) return failure(Errc::exists, "copy store", reason);
+        if (is_ring<S> && state) KVILT_TRY(write_state(*state)); // as begin_copy() requires
+        return state;
     }
     // Marks the copy as finished. The program may now write to the target, so the copy must never be resumed.
     Result<void> finish(CopyState& state) {
@@ -325,6 +394,40 @@ public:
 private:
     // A remote server limits the batch size, even when it is hidden behind a Database.
     bool commits_any_size() const { return commits && detail::actual_capabilities(backend_).has(Capability::embedded); }
+
+    bool keeps_siblings() const {
+        if constexpr (is_ring<S>) return decltype(backend_.bulk())::keeps_siblings;
+        return false;
+    }
+    static Result<void> refuse_siblings(Bytes key) {
+        return failure(Errc::siblings, "copy store",
+                       printable_key(key) + " has siblings, which the new store cannot hold: merge them with " +
+                           (is_in_catalogue(key) ? "map_names()" : "update()") + ", and resume the copy");
+    }
+
+    Result<void> write_to_ring(const Batch& records, const OtherSiblings& others) {
+        const auto ring = backend_.bulk();
+        const auto erase = [&](Bytes key) {
+            return key == copy_state_key ? Result<void>() : ring.overwrite(key, {}, no_deadline);
+        };
+        std::vector<Bytes> values;
+        const auto write_record = [&](const LogRecord& record) -> Result<void> {
+            if (record.kind() == Kind::tombstone) return erase(record.key());
+            if (record.kind() == Kind::range_tombstone)
+                return ring.erase_each(range_of(record.key(), record.value()),
+                                       [&](const auto& row) { return erase(row.key()); });
+            KVILT_TRY(check_fits_ring(record.key(), record.value()));
+            values.assign(1, record.value());
+            if (const auto more = others.find(record.key()); more != others.end())
+                values.insert(values.end(), more->second.begin(), more->second.end());
+            return ring.overwrite(record.key(), values, DeadlineStamp::read(record.cell()));
+        };
+        Result<void> done;
+        records.for_each([&](const LogRecord& record) {
+            if (done) done = write_record(record);
+        });
+        return done;
+    }
 
     // Writes may be reordered, so only the last write to each key is sent.
     Result<void> write_in_parts(const Batch& records) {
@@ -382,8 +485,6 @@ private:
         constexpr std::size_t bytes_max = 1_MiB;
         Batch some;
         for (const auto& [key, record] : records) {
-            if constexpr (S::template has<Capability::replicated>)
-                if (record->kind() == Kind::put) KVILT_TRY(check_fits_ring(key, record->value()));
             if constexpr (!pipelined && !has_batches) {
                 KVILT_TRY(write_one(*record));
                 continue;
@@ -409,10 +510,8 @@ private:
     static Result<void> add_key_to_error(const Batch& some, Result<void> done) {
         if (done || done.error() != Errc::invalid_argument || some.count() != 1) return done;
         std::string name;
-        some.for_each([&](const LogRecord& record) { name = record.key().substr(0, 100); });
-        for (char& byte : name)
-            if (byte < ' ' || byte > '~') byte = '.';
-        return failure(Errc::invalid_argument, "copy store", "key \"" + name + "\": " + done.error().subject);
+        some.for_each([&](const LogRecord& record) { name = printable_key(record.key()); });
+        return failure(Errc::invalid_argument, "copy store", name + ": " + done.error().subject);
     }
     Result<void> write_one(const LogRecord& record) {
         if (record.kind() == Kind::tombstone) {
@@ -438,7 +537,10 @@ private:
                 Errc::incompatible, "copy store",
                 "a range of keys was erased, but the new store's keys are unordered, so it cannot erase a range");
         else
-            return erase_each({std::string(first), end.empty() ? std::nullopt : std::optional(std::string(end))});
+            return erase_each(range_of(first, end));
+    }
+    static Range range_of(Bytes first, Bytes end) {
+        return {std::string(first), end.empty() ? std::nullopt : std::optional(std::string(end))};
     }
     // Erases a range key by key, in batches.
     Result<void> erase_each(const Range& range) {

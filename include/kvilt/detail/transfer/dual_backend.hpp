@@ -85,6 +85,7 @@ public:
             if (detail::actual_capabilities(detail::BackendAccess::backend(from)).has(Capability::remote))
                 return failure(Errc::invalid_argument, "write to both",
                                "this Database wraps a remote store: pass the remote store itself as the first store");
+        KVILT_TRY(collections::check_collections_fit<To>(from));
         CopyTarget<To> target(to);
         KVILT_TRY_ASSIGN(state, target.find_state(kind));
         if (!state) KVILT_TRY(target.write_state({.kind = kind}));
@@ -131,6 +132,7 @@ public:
     }
     static constexpr bool offers(ConsistencyLevel level) noexcept { return First::offers(level); }
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const { return first_.ttl(key, at); }
+    const auto& ttl_state() const { return first_.ttl_state(); }
     Result<Deadline> deadline_of(const PutOptions& options) { return first_.deadline_of(options); }
     ReadPoint take_snapshot() const { return first_.take_snapshot(); }
     void release_snapshot(const ReadPoint& at) const noexcept { first_.release_snapshot(at); }
@@ -221,8 +223,9 @@ private:
         KVILT_TRY_ASSIGN(values, collections::read_current(from_, keys));
         for (;;) {
             Batch batch;
-            values[0].add_to(batch, key);
-            KVILT_TRY(CopyTarget<To>(to_).write(batch));
+            OtherSiblings others;
+            values[0].add_to(batch, others, key);
+            KVILT_TRY(CopyTarget<To>(to_).write(batch, others));
             KVILT_TRY_ASSIGN(now, collections::read_current(from_, keys));
             if (now[0].equals(values[0])) return {};
             values = std::move(now);
@@ -234,12 +237,13 @@ private:
         const auto values = collections::read_current(from_, keys);
         Result<void> written;
         Batch batch;
+        OtherSiblings others;
         for (std::size_t n = 0; values && n < keys.size(); ++n) {
-            (*values)[n].add_to(batch, keys[n]);
+            (*values)[n].add_to(batch, others, keys[n]);
             progress_.bytes += keys[n].size() + ((*values)[n].value ? (*values)[n].value->size() : 0);
         }
         progress_.entries += keys.size();
-        if (values) written = CopyTarget<To>(to_).write(batch);
+        if (values) written = CopyTarget<To>(to_).write(batch, others);
         const bool unsure = !written && written.error() == Errc::unknown;
         const auto now = collections::read_current(from_, keys);
         for (std::size_t n = 0; n < keys.size(); ++n)
