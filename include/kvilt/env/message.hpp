@@ -141,7 +141,8 @@ struct Message {
     Kind write_kind = Kind::put;     ///< Whether an `update` is a put or a deletion.
     bool reverse = false;            ///< Whether `read_page` scans in descending key order.
     bool sync = false;               ///< Whether the write must be durable before the receiver replies.
-    /// In a request, allows the receiver to reply before it has synced the write. In a reply, says that it has done so.
+    /// In a request, allows the receiver to reply before it has synced the write. In a reply, says that the write is
+    /// not known to be durable, either for that reason or because the disk has failed.
     bool sync_deferred = false;
     /// Asks the receiver to reply `is_busy` rather than wait for its disk, because another node can take the request.
     bool only_if_ready = false;

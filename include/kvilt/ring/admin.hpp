@@ -89,7 +89,9 @@ public:
             std::optional<Liveness> heard;
             if (const auto* const supervisor = cluster_->nodes().supervisor()) heard = supervisor->view(observer, node);
             const bool is_reachable = cluster_->scheduler().repairer().can_communicate(observer, node);
-            peers.push_back({node, heard.value_or(is_reachable ? Liveness::alive : Liveness::dead)});
+            const Liveness liveness = heard.value_or(is_reachable ? Liveness::alive : Liveness::dead);
+            const bool is_failing = liveness == Liveness::alive && cluster_->node_slot(node).is_failing();
+            peers.push_back({node, is_failing ? Liveness::suspect : liveness});
         }
         return peers;
     }
@@ -506,7 +508,7 @@ private:
         const auto& placement = cluster_->placement();
         for (ShardId shard = 0; shard < placement.shards(); ++shard) status.shards += placement.is_replica(shard, node);
         auto& node_slot = cluster_->node_slot(node);
-        status.liveness = node_slot.liveness();
+        status.liveness = node_slot.is_failing() ? Liveness::suspect : node_slot.liveness();
         if (const cluster::IsolatedNode* const isolated = node_slot.isolated()) {
             status.disk_latency = from_us(isolated->latency_us());
             status.queued_bytes = isolated->queue().bytes();

@@ -16,7 +16,7 @@ namespace kvilt {
 /// The status of a node according to the failure detector.
 enum class Liveness : std::uint8_t {
     alive,   ///< The node responds normally.
-    suspect, ///< The node has a slow disk or has missed a probe. Requests avoid it if they can.
+    suspect, ///< The node has a slow disk, cannot write or has missed a probe. Requests avoid it if they can.
     dead,    ///< The node is down or unreachable.
 };
 

@@ -549,6 +549,7 @@ public:
     }
     const StoreDirectoryOf<P>& disk() const noexcept { return state_->disk; }
     bool healthy() const noexcept { return state_->health.healthy(); }
+    std::uint32_t failures() const noexcept { return state_->health.failures(); }
     Result<void> check_writable() const { return state_->health.check_writable(); }
     // Makes the engine read-only if its directory is gone.
     Result<void> check_present() { return state_->check_present(); }

@@ -76,6 +76,8 @@ public:
     void clear_damage() { clear(&damage_); }
 
     bool healthy() const noexcept { return !read_only_.load(std::memory_order_acquire); }
+    // Counts the failures since the store was opened, including those that resume() has cleared.
+    std::uint32_t failures() const noexcept { return failures_.load(std::memory_order_acquire); }
 
 private:
     [[gnu::noinline, gnu::cold]] Result<void> first_error() const {
@@ -93,6 +95,7 @@ private:
 
     void set_error(Result<void>* reason, Error error) noexcept {
         const detail::MutexLock lock(mutex_);
+        if (reason == &failure_ && failure_) failures_.fetch_add(1);
         if (*reason) *reason = std::unexpected(std::move(error));
         read_only_.store(true, std::memory_order_release);
     }
@@ -105,6 +108,7 @@ private:
 
     mutable detail::CheckedMutex<typename Threads::Mutex> mutex_;
     typename Threads::template Atomic<bool> read_only_{false}; // failure_ or damage_ holds an error
+    typename Threads::template Atomic<std::uint32_t> failures_{0};
     Result<void> failure_ KVILT_GUARDED_BY(mutex_){};
     Result<void> damage_ KVILT_GUARDED_BY(mutex_){};
 };

@@ -118,6 +118,7 @@ public:
     std::uint64_t superseded_writes() const noexcept { return request_handler_.superseded_writes(); }
     std::uint64_t corruption_errors() const noexcept { return request_handler_.corruption_errors(); }
     std::uint64_t failed_writes() const noexcept { return request_handler_.failed_writes(); }
+    bool can_write() const noexcept { return request_handler_.can_write(); }
 
     typename Ring::Repair repair_with(NodeId peer, bool compares_only = false) {
         return {coordinator_, replica_store_, comparer_, peer, compares_only};

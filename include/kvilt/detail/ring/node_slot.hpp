@@ -72,7 +72,16 @@ public:
 
     [[gnu::always_inline]] Liveness liveness() const noexcept {
         if (!is_running()) return Liveness::dead;
+        if (may_be_failing_.load(std::memory_order_relaxed) && is_failing()) [[unlikely]]
+            return Liveness::suspect;
         return isolated() != nullptr && isolated()->is_suspect() ? Liveness::suspect : Liveness::alive;
+    }
+    // Returns whether the node is running but cannot write. If so, liveness() asks again until it has recovered.
+    [[gnu::noinline]] bool is_failing() const noexcept {
+        const CallGuard guard(in_flight_);
+        const bool failing = guard && !can_write();
+        if (may_be_failing_.load() != failing) may_be_failing_.store(failing);
+        return failing;
     }
     // Returns whether a call into the running node would probably block for a long time, or fail because its disk has
     // been fenced.
@@ -109,13 +118,16 @@ protected:
     }
 
 private:
+    virtual bool can_write() const noexcept = 0; // requires a CallGuard
+
     void count_missed_writes() const noexcept {
         if (isolated() == nullptr) return;
         const std::uint64_t missed = isolated()->missed_writes();
         record_.doubts += missed - std::exchange(counted_misses_, missed);
     }
 
-    InFlightCalls<Threads> in_flight_{};
+    mutable InFlightCalls<Threads> in_flight_{};
+    mutable typename Threads::template Atomic<bool> may_be_failing_{false};
     IsolatedNode* isolated_ = nullptr;
     const Clock& clock_;
     [[no_unique_address]] mutable typename Threads::Mutex record_mutex_{};
@@ -185,6 +197,8 @@ public:
 
 private:
     struct NoIsolation {};
+
+    bool can_write() const noexcept override { return member_->can_write(); }
 
     // Returns false if the request has had no effect, and must be queued.
     [[gnu::always_inline]] bool receive_without_waiting(const Message& request, ReplySink& sink) {

@@ -66,6 +66,9 @@ public:
     Liveness liveness(NodeId node) const override {
         return node.number < slots_.size() ? slots_[node.number]->liveness() : Liveness::alive;
     }
+    void note_storage_failure(NodeId node) const override {
+        if (node.number < slots_.size()) (void)slots_[node.number]->is_failing();
+    }
 
     // ---- isolation of slow disks
 
@@ -194,7 +197,9 @@ private:
     }
 
     void isolate_slot([[maybe_unused]] NodeId node) {
-        if constexpr (isolates_disks<Ring>) supervisor()->add(slot(node).isolate(isolation_->options.queue_bytes_max));
+        if constexpr (isolates_disks<Ring>)
+            supervisor()->add(slot(node).isolate(isolation_->options.queue_bytes_max),
+                              [&of = slot(node)] { return of.is_failing(); });
     }
 
     void note_lagging(NodeId follower) override { slots_[follower.number]->isolated()->set_lagging(true); }

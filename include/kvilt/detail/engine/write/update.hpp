@@ -23,9 +23,10 @@ public:
     //   decide(const Record*, Cell&) -> Decision   gets null for an absent key; the cell may point into the record
     //
     // Both callbacks run under the writer lock, may run more than once, and must not call back into the engine.
+    // After an error, `*is_in_doubt` says whether the last cell from decide() may have reached the WAL.
     template <class NeedsCurrent, class Decide>
     Result<bool> update(Bytes key, const WriteOptions& options, NeedsCurrent&& needs_current, Decide&& decide,
-                        SyncBy sync_by = SyncBy::commit) {
+                        SyncBy sync_by = SyncBy::commit, bool* is_in_doubt = nullptr) {
         // The prepare callback of commit_loop() does all the work here, and the other two callbacks only report its
         // outcome. The work cannot be split, because the frame size is unknown until the key has been looked up, and
         // the new cell may point to bytes that are valid only during that lookup.
@@ -37,7 +38,11 @@ public:
         };
         const auto written = [&]() -> Result<bool> { return outcome.bytes != 0; };
         const auto end = [&]() -> Result<LogPosition> { return outcome.end; };
-        KVILT_TRY(engine_.commit_loop(outcome.bytes, attempt, written, end, options, sync_by));
+        if (auto done = engine_.commit_loop(outcome.bytes, attempt, written, end, options, sync_by); !done)
+            [[unlikely]] {
+            if (is_in_doubt != nullptr) *is_in_doubt = outcome.bytes != 0;
+            return std::unexpected(std::move(done).error());
+        }
         return outcome.bytes != 0;
     }
 
@@ -65,7 +70,7 @@ public:
 private:
     struct Outcome {
         bool blocked = false;  // there was no room
-        std::size_t bytes = 0; // size of the appended frame's body, or 0 if nothing was appended
+        std::size_t bytes = 0; // size of the frame's body, or 0 if no append was attempted
         LogPosition end{};
     };
 
@@ -102,8 +107,8 @@ private:
             record.sequence = first;
             LogRecord::write(at, record);
         };
-        KVILT_TRY_ASSIGN(end, engine_.writer().append(FrameKind::records, bytes, 1, fill));
         outcome.bytes = bytes;
+        KVILT_TRY_ASSIGN(end, engine_.writer().append(FrameKind::records, bytes, 1, fill));
         outcome.end = end;
         return {};
     }

@@ -2,7 +2,8 @@
 // docs/decisions/0075-requests-finish-at-their-quorum.md
 //
 // On each tick, the supervisor measures every disk, updates each node's DiskHealth, and runs each node's SWIM instance.
-// A node whose disk is slow reports itself as suspect. Requests avoid the nodes that most other nodes suspect.
+// A node whose disk is slow or rejects writes reports itself as suspect. Requests avoid the nodes that most other nodes
+// suspect.
 //
 // 1. The supervisor never waits for a disk, an engine or the request gate, so it keeps working while they are stuck.
 // 2. It fences a disk only if that disk is an outlier or its node is being stopped. If all disks stall together, as on
@@ -16,6 +17,7 @@
 #include <kvilt/detail/ring/isolation/node_disks.hpp>
 #include <kvilt/detail/ring/protocol/failure_detector.hpp>
 
+#include <functional>
 #include <list>
 
 namespace kvilt::cluster {
@@ -41,8 +43,10 @@ public:
 
     // Hold this lock while the network grows, and for add().
     std::unique_lock<std::mutex> pause() { return std::unique_lock(mutex_); }
-    // Nodes must be added in the order of their numbers.
-    void add(IsolatedNode& node) { nodes_.push_back({.node = &node, .health = new_health()}); }
+    // Nodes must be added in the order of their numbers. `is_failing` says whether the node cannot write.
+    void add(IsolatedNode& node, std::function<bool()> is_failing) {
+        nodes_.push_back({.node = &node, .is_failing = std::move(is_failing), .health = new_health()});
+    }
 
     // Returns what `observer` has heard about `node`, or nothing if the gossip has not reached a verdict yet.
     std::optional<Liveness> view(NodeId observer, NodeId node) const {
@@ -90,6 +94,7 @@ private:
 
     struct Watched {
         IsolatedNode* node;
+        std::function<bool()> is_failing;
         DiskHealth health;
         IsolatedNode::Run run{};
         std::uint64_t started_us = 0;
@@ -111,7 +116,7 @@ private:
         for (std::uint32_t number = 0; number < nodes_.size(); ++number) {
             const Watched& each = nodes_[number];
             if (!each.swim) continue;
-            const bool is_slow = !each.swim->is_healthy();
+            const bool is_slow = each.health.is_slow() || each.run.disk->is_fenced();
             const bool is_suspect = (is_slow || now_us - each.started_us > grace_us) && most_suspect(NodeId{number});
             each.node->assess(each.run, {is_suspect, is_slow, each.measured.latency_us});
         }
@@ -154,7 +159,7 @@ private:
             if (!each.swim) continue;
             each.health.observe(now_us, each.measured.latency_us, typical_beside(*each.run.disk),
                                 each.node->queue().has_backlog());
-            each.swim->set_healthy(!each.health.is_slow() && !each.run.disk->is_fenced(), now_us);
+            each.swim->set_healthy(!each.health.is_slow() && !each.run.disk->is_fenced() && !each.is_failing(), now_us);
             is_any_in_doubt = is_any_in_doubt || each.health.is_outlier() || each.health.is_slow();
         }
         for (Watched& each : nodes_)

@@ -46,7 +46,7 @@ protected:
     virtual void on_caught_up(NodeId follower) = 0;
     // Called if the follower is unreachable or cannot write to its WAL.
     virtual void on_catch_up_failed(NodeId follower) = 0;
-    // Called if a later term has started, so that the leader no longer leads.
+    // Called if a later term has started, or must start because the leader cannot read what a follower needs.
     virtual void on_deposed() = 0;
     // Callbacks for requests that the derived class has sent.
     virtual void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) = 0;
@@ -122,10 +122,18 @@ private:
                                                : on_chunk_reply(follower_index(sent), status);
     }
     void handle_refusal(const SentRequest& sent, Errc code, Bytes why) final {
-        if (this->is_election_message(sent)) return this->on_election_failure(sent);
+        if (this->is_election_message(sent)) {
+            this->note_refusal(sent.node, code, why);
+            return this->on_election_failure(sent);
+        }
         if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up)
             return on_refusal(sent, code, why);
-        if (is_current(sent)) fail_follower(follower_index(sent));
+        if (!is_current(sent)) return;
+        const std::size_t at = follower_index(sent);
+        if (sent.purpose != Purpose::read_catch_up || !this->gives_up_leader(sent.node, code, why, followers_[at].node))
+            return fail_follower(at);
+        this->end_turn();
+        on_deposed();
     }
     void handle_loss(const SentRequest& sent) final {
         if (this->is_election_message(sent)) return this->on_election_failure(sent);

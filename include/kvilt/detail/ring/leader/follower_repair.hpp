@@ -179,7 +179,9 @@ private:
             this->drop_target();
             return this->poll_voters();
         }
-        if (sent.purpose == Purpose::request) return on_no_leader(std::string(why));
+        if (sent.purpose == Purpose::request)
+            return this->gives_up_leader(sent.node, code, why, node_) ? look_for_leader()
+                                                                      : on_no_leader(std::string(why));
         on_catch_up_failed(sent.node);
     }
     void on_no_reply(const SentRequest& sent) override {

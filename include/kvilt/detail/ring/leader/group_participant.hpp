@@ -25,9 +25,13 @@ struct CatchUpSession {
     Cursor next;
 };
 
-// A node gives up leadership when it restarts, because it may have lost writes that it had already numbered, and must
-// not reuse those numbers in the same term. Thread-safe under threads::Many; calls are serialized by one mutex, and
-// none of them sends messages.
+// Invariants:
+// 1. A node leads only in the term of its latest vote, which it has cast for itself.
+// 2. The writes of a term are numbered without gaps, and no number is used twice. A node therefore gives up leadership
+//    when it restarts or its WAL fails, because it may have lost writes that it had already numbered.
+// 3. A node appends only writes of its current term, and only while it has all earlier ones.
+//
+// Thread-safe under threads::Many; calls are serialized by one mutex, and none of them sends messages.
 template <class P>
 class GroupParticipant {
 public:
@@ -130,20 +134,27 @@ public:
     // Assigns the next position to a write and stores it. `made` points into the request and into `scratch`; `before`
     // is set to the position of the preceding write. The status is not `done` if this node is not the leader. A value
     // that has expired at `now` counts as absent when the request's context is checked.
-    Result<GroupStatus> update(const Message& request, Deadline now, std::string& scratch, Cell& made,
+    //
+    // An error guarantees that nothing was written. If the write may have reached the WAL, the status is `done`, but
+    // its position is still `before`: this node has stepped down, and the followers can store the write without it.
+    Result<GroupStatus> update(const Message& request, [[maybe_unused]] Deadline now, std::string& scratch, Cell& made,
                                Position& before) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY(state_.reload_after_failure());
         if (leading_term() == 0) return make_status(false);
         Result<void> legal;
-        KVILT_TRY_ASSIGN(present, replica_store_.read(request.shard, request.key, [&](const Cell& cell) {
-            legal = C::check(C::deadline(cell) <= now ? nullptr : &cell, request.context);
-        }));
-        if (!present) legal = C::check(nullptr, request.context);
+        Result<bool> present = false;
+        if constexpr (C::compares) // otherwise, the write can even replace a value that has become unreadable
+            present = replica_store_.read(request.shard, request.key, [&](const Cell& cell) {
+                legal = C::check(C::deadline(cell) <= now ? nullptr : &cell, request.context);
+            });
+        KVILT_TRY(present);
+        if (!*present) legal = C::check(nullptr, request.context);
         KVILT_TRY(legal);
         before = state_.position();
         made = C::make(next_position(), request.write_kind, request.payload, scratch, request.deadline);
-        KVILT_TRY(write_as_leader(request.shard, request.key, made));
+        if (auto written = write_as_leader(request.shard, request.key, made); !written && leading_term() != 0)
+            return std::unexpected(std::move(written).error());
         return make_status(true);
     }
 
@@ -288,11 +299,14 @@ private:
 
     Position next_position() const noexcept { return {leading_term(), state_.position().sequence + 1}; }
 
-    // Stores a cell that this leader has made for next_position().
+    // Stores a cell that this leader has made for next_position(). Steps down if it is uncertain whether the WAL has
+    // the cell (invariant 2). A leader that has merely refused it can still serve reads.
     Result<void> write_as_leader(ShardId shard, Bytes key, const Cell& cell) {
         const Position at = C::position(cell);
+        KVILT_ASSERT(state_.voted_for() == (Leader{at.term, self_})); // invariant 1
+        const std::uint32_t failures = replica_store_.engine().failures();
         if (auto written = write(at, shard, key, cell); !written) {
-            if (!kvilt::detail::NoWait::is_refusal(written.error())) step_down();
+            if (replica_store_.engine().failures() != failures) step_down();
             return written;
         }
         recent_.add(at.sequence, shard, key, cell.stamp.size() + cell.value.size());
@@ -301,6 +315,8 @@ private:
 
     Result<void> write(Position at, ShardId shard, Bytes key, const Cell& cell) {
         EngineBatch records;
+        KVILT_ASSERT(at == (Position{state_.position().term, state_.position().sequence + 1})); // invariant 2
+        KVILT_ASSERT(!state_.incomplete() && at.term == state_.voted_for().term);               // invariant 3
         records.add(replica_store_.stored(shard, key), cell);
         KVILT_TRY(state_.advance_to(records, at));
         replica_store_.tree().mark_dirty(shard, key);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/ring/leader/parallel_operation.hpp>
+#include <kvilt/detail/ring/node/damage.hpp>
 
 #include <algorithm>
 #include <string>
@@ -20,6 +21,8 @@ struct PollReply {
 // operation polls a majority of the voters for their status. The replies identify either the leader or the most
 // up-to-date replica, for which the operation then requests votes. Concurrent elections are safe, because each voter
 // votes once per term; threads of one process take turns (see ElectionLocks).
+//
+// A leader whose storage fails a request is replaced by an ordinary election, so safety needs no further argument.
 template <class Coordinator>
 class LeaderOperation : public ParallelOperation<Coordinator> {
 public:
@@ -54,6 +57,7 @@ protected:
                 })));
         tried_.clear();
         excluded_.clear();
+        failed_.clear();
         attempts_ = 0;
     }
 
@@ -96,11 +100,37 @@ protected:
         if (auto* const locks = this->coordinator().election_locks()) this->take_turn(locks->of(group_));
     }
 
-    // Returns whether the node is suspect and the others can elect a leader without it.
+    // If the refusal is a storage failure, this operation no longer accepts the node as a leader.
+    void note_refusal(NodeId node, Errc code, Bytes why) {
+        if (!is_storage_failure(code)) return;
+        failed_.push_back(node);
+        excluded_.push_back(node);
+        failure_code_ = code;
+        failure_reason_ = "; node " + std::to_string(node.number) + " has failed: " + std::string(why);
+    }
+    // Call when the leader has refused a request. Returns true if the caller should find another leader, because a
+    // replica other than `besides` may do better. If all disks are full, the leader stays and continues to serve reads.
+    bool gives_up_leader(NodeId leader, Errc code, Bytes why, NodeId besides = no_node) {
+        const auto can_take_over = [&](NodeId replica) {
+            return replica != leader && replica != besides && can_answer(replica) && !among(failed_, replica) &&
+                   !among(non_voters_, replica) && (code == Errc::corruption || !this->coordinator().suspects(replica));
+        };
+        if (!is_storage_failure(code) || std::none_of(replicas_.begin(), replicas_.end(), can_take_over)) return false;
+        note_refusal(leader, code, why);
+        return true;
+    }
+    // The error code to report from on_no_leader().
+    Errc no_leader_code() const {
+        const auto has_failed = [this](NodeId replica) { return among(failed_, replica); };
+        return std::all_of(replicas_.begin(), replicas_.end(), has_failed) ? failure_code_ : Errc::unavailable;
+    }
+
+    // Returns whether the node is suspect or has failed, and the others can elect a leader without it.
     bool avoids(NodeId node) const {
-        if (!this->coordinator().suspects(node)) return false;
+        if (!this->coordinator().suspects(node) && !among(failed_, node)) return false;
         const auto is_healthy = [this](NodeId voter) {
-            return !among(non_voters_, voter) && this->coordinator().liveness(voter) == Liveness::alive;
+            return !among(non_voters_, voter) && !among(failed_, voter) &&
+                   this->coordinator().liveness(voter) == Liveness::alive;
         };
         return static_cast<std::size_t>(std::count_if(voters_.begin(), voters_.end(), is_healthy)) >= majority() &&
                std::any_of(replicas_.begin(), replicas_.end(),
@@ -191,7 +221,8 @@ private:
         return !among(non_voters_, node) && this->coordinator().alive(node) && !avoids(node);
     }
     bool may_lead(const Leader& leader) const {
-        return is_replica(leader.node) && this->coordinator().alive(leader.node) && !avoids(leader.node);
+        return is_replica(leader.node) && this->coordinator().alive(leader.node) && !among(failed_, leader.node) &&
+               !avoids(leader.node);
     }
     bool tried(const Leader& leader) const { return std::find(tried_.begin(), tried_.end(), leader) != tried_.end(); }
 
@@ -205,7 +236,8 @@ private:
         this->end_turn();
         ++round_;
         on_no_leader("the replica group has no leader, and " + std::to_string(majority()) + " of " +
-                     std::to_string(voters_.size()) + " nodes must be reachable to elect one");
+                     std::to_string(voters_.size()) + " nodes must be reachable to elect one" +
+                     (failed_.empty() ? "" : failure_reason_));
     }
 
     // Any majority of the voters knows the last elected leader, if it still leads. If the replies name none, waits for
@@ -293,7 +325,10 @@ private:
     std::vector<NodeId> non_voters_{}; // nodes that cannot vote
     std::size_t needed_ = 0;           // quorum size, for votes and polls
     std::vector<Leader> tried_{};
-    std::vector<NodeId> excluded_{}; // failed candidates, whose WAL may be full or corrupt
+    std::vector<NodeId> excluded_{};        // failed candidates, whose WAL may be full or corrupt
+    std::vector<NodeId> failed_{};          // nodes whose storage has failed a request of this operation
+    Errc failure_code_ = Errc::unavailable; // of the last such request
+    std::string failure_reason_{};
     std::size_t attempts_ = 0;
     std::uint64_t round_ = 0;
     std::vector<PollReply> poll_replies_{};

@@ -109,7 +109,7 @@ private:
                 this->ask(replica, Purpose::confirm, round_, this->group_message(MessageKind::group_status, leader));
     }
     void on_no_leader(const std::string& why) override {
-        if (!this->done()) this->fail(Errc::unavailable, name_, why);
+        if (!this->done()) this->fail(this->no_leader_code(), name_, why);
     }
 
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
@@ -144,8 +144,9 @@ private:
     void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
         if (this->done() || sent.round != round_ || sent.purpose != Purpose::request) return;
         if (level_ == ConsistencyLevel::one) return ask_any();
-        if (code != Errc::unavailable) return this->fail(code, name_, std::string(why));
-        ++round_; // there was a fence
+        if (code != Errc::unavailable && !this->gives_up_leader(sent.node, code, why))
+            return this->fail(code, name_, std::string(why));
+        ++round_; // there was a fence, or the leader must be replaced
         this->poll_voters();
     }
     void on_no_reply(const SentRequest& sent) override {

@@ -38,7 +38,7 @@ public:
         if (members_.lacks(request.shard) && targets_shard(request)) [[unlikely]] {
             Message reply = reply_to(request);
             const auto why = failure(Errc::unavailable, "serve", "this node is still receiving the shard");
-            return base_.refuse(request, reply, why.error(), sink);
+            return base_.refuse(reply, why.error(), sink);
         }
         handle_own(request, sink);
     }
@@ -72,12 +72,13 @@ public:
         if (served) served = dispatch(request, reply, sink);
         if (served) return;
         base_.count_failed_write(request, served.error());
-        base_.refuse(request, reply, served.error(), sink);
+        base_.refuse(reply, served.error(), sink);
     }
 
     std::uint64_t superseded_writes() const noexcept { return 0; } // a leader's writes never arrive late
     std::uint64_t corruption_errors() const noexcept { return base_.corruption_errors(); }
     std::uint64_t failed_writes() const noexcept { return base_.failed_writes(); }
+    bool can_write() const noexcept { return base_.can_write(); }
 
 private:
     static bool targets_shard(const Message& request) noexcept {
@@ -343,7 +344,16 @@ private:
         if (status.done) reply.cell = made;
         reply.sync_deferred =
             request.sync_deferred && P::durable && replica_store_.engine().syncs({.sync = request.sync});
-        if (!reply.sync_deferred) return answer(group, status, request, reply, sink);
+        Result<void> stored;
+        if (status.done && status.position == before) {
+            stored = failure(Errc::io, "write", "the WAL has failed");
+        } else if (!reply.sync_deferred) {
+            stored = answer(group, status, request, reply, sink);
+            if (stored || !status.done) return stored;
+        }
+        // Once the write has a position, an error must not reach the coordinator, which would repeat the write.
+        if (!stored) base_.count_failed_write(request, stored.error());
+        reply.sync_deferred = true;
         send_status(status, reply, sink);
         return {};
     }

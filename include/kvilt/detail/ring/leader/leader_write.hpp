@@ -77,7 +77,7 @@ private:
         this->ask(leader.node, Purpose::request, 0, update);
     }
     void on_no_leader(const std::string& why) override {
-        if (!this->done()) this->fail(Errc::unavailable, "write", why + "; nothing was written");
+        if (!this->done()) this->fail(this->no_leader_code(), "write", why + "; nothing was written");
     }
 
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
@@ -127,11 +127,12 @@ private:
         this->ask(this->leader().node, Purpose::confirm, 0, sync);
     }
 
-    // If the leader itself rejects the write, nothing was written.
+    // If the leader itself rejects the write, nothing was written. Errc::unavailable reveals a fence.
     void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
         if (sent.purpose != Purpose::request) return;
-        if (code != Errc::unavailable) return this->fail(code, "write", std::string(why));
-        sent_ = false; // there was a fence
+        if (code != Errc::unavailable && !this->gives_up_leader(sent.node, code, why))
+            return this->fail(code, "write", std::string(why));
+        sent_ = false;
         this->poll_voters();
     }
     void on_no_reply(const SentRequest& sent) override {

@@ -10,10 +10,12 @@ namespace kvilt::cluster {
 // A file is corrupt, or the device reported an I/O error.
 inline bool is_damage(const Error& error) noexcept { return error == Errc::corruption || error.os_code == EIO; }
 
-// The node was unable to store a write. Other errors mean that it rejected the write deliberately.
-inline bool is_failed_write(const Error& error) noexcept {
-    return error == Errc::io || error == Errc::full || error == Errc::corruption || error == Errc::not_found ||
-           error == Errc::read_only;
+// The node was unable to read or store something, so another replica may succeed. Other errors mean that it rejected
+// the request deliberately.
+constexpr bool is_storage_failure(Errc code) noexcept {
+    return code == Errc::io || code == Errc::full || code == Errc::corruption || code == Errc::not_found ||
+           code == Errc::read_only;
 }
+inline bool is_failed_write(const Error& error) noexcept { return is_storage_failure(error.code); }
 
 } // namespace kvilt::cluster

@@ -83,7 +83,10 @@ public:
     bool is_first_run() const noexcept { return is_first_run_; }
 
     // Call last: no stamp may be issued afterwards.
-    Result<void> mark_closed() { return write_durably("closed", 1); }
+    Result<void> mark_closed() {
+        if (engine_.failures() != 0) KVILT_TRY(write("incarnation", incarnation_ + 1)); // see stamp_incarnation()
+        return write_durably("closed", 1);
+    }
 
     // Call last if the node shuts down in an orderly way but without close(). Its WAL is complete until the machine
     // reboots.
@@ -103,6 +106,12 @@ public:
     Result<void> set_complete() { return write_durably("whole", 1); }
 
     std::uint32_t incarnation() const noexcept { return incarnation_; }
+    // Returns the incarnation for a stamp that extends the stored cell. Call under the engine's writer lock. It changes
+    // with each failure of the engine, because other nodes may have a stamp that this node has failed to store.
+    std::uint32_t stamp_incarnation() const noexcept {
+        const std::uint32_t failures = engine_.failures();
+        return failures == 0 ? incarnation_ : static_cast<std::uint32_t>(mix(mix(incarnation_), failures) >> 34) + 1;
+    }
     std::uint64_t fence_epoch() const noexcept { return fence_epoch_.load(std::memory_order_acquire); }
     std::uint64_t time() const noexcept { return time_.load(std::memory_order_acquire); }
 

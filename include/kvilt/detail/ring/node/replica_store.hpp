@@ -99,7 +99,7 @@ public:
 
     // Stores the cell returned by make(const Cell* present, std::string& scratch) -> Result<Cell>, and copies it to
     // `result`. `fence_epoch` is as for write(). With SyncBy::caller, a later write() of the same cell makes it
-    // durable.
+    // durable. After an error, `result` is empty unless the cell may have reached the WAL.
     template <class Make>
     Result<bool> update(ShardId shard, Bytes key, Make make, bool sync, CellBuffer& result, std::uint64_t fence_epoch,
                         engine::SyncBy sync_by = engine::SyncBy::commit) {
@@ -114,7 +114,9 @@ public:
         const std::size_t leaf = tree_.leaf_of(shard, key);
         if (sync_by == engine::SyncBy::caller) has_deferred_syncs_.store(true);
         const bool syncs = sync_by == engine::SyncBy::commit && begin_synced(sync, leaf);
-        auto written = update_record(stored(shard, key), {.sync = sync}, decide, sync_by);
+        bool is_in_doubt = false;
+        auto written = update_record(stored(shard, key), {.sync = sync}, decide, sync_by, is_in_doubt);
+        if (!written && !is_in_doubt) result.clear();
         if (syncs) end_synced(Unsynced::slot_of(leaf));
         tree_.mark_dirty(leaf); // also on error
         return written;
@@ -246,9 +248,9 @@ private:
     // Client writes take this path only if the conflict policy needs the current value.
     template <class Decide>
     [[gnu::always_inline]] Result<bool> update_record(Bytes stored_key, const WriteOptions& options, Decide& decide,
-                                                      engine::SyncBy sync_by) {
+                                                      engine::SyncBy sync_by, [[maybe_unused]] bool& is_in_doubt) {
         if constexpr (C::needs_current_value)
-            return updater_.update(stored_key, options, [] { return true; }, decide, sync_by);
+            return updater_.update(stored_key, options, [] { return true; }, decide, sync_by, &is_in_doubt);
         else
             return updater_.update_cold(stored_key, options, decide, sync_by);
     }

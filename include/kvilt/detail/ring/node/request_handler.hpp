@@ -31,7 +31,7 @@ public:
         Message reply = reply_to(request);
         if (const auto served = handle_admitted(request, reply, sink); !served) {
             if (request.hinted_for == no_node) count_failed_write(request, served.error());
-            refuse(request, reply, served.error(), sink);
+            refuse(reply, served.error(), sink);
         }
     }
 
@@ -46,18 +46,25 @@ public:
         const MessageKind kind = request.kind;
         const bool writes =
             kind == MessageKind::write || kind == MessageKind::update || kind == MessageKind::append_write;
-        if (writes && is_failed_write(error)) failed_writes_.fetch_add(1);
+        if (!writes || !is_failed_write(error)) return;
+        failed_writes_.fetch_add(1);
+        if (error.os_code != 0 && replica_store_.engine().healthy()) failed_at_.store(metadata_.writes());
+        coordinator_.note_storage_failure();
     }
 
-    void refuse(const Message& request, Message& reply, const Error& error, ReplySink& sink) {
+    // Returns false while the engine is read-only, and from a write that the disk has failed until the next that
+    // succeeds. Never waits.
+    bool can_write() const noexcept {
+        return replica_store_.engine().healthy() && failed_at_.load() != metadata_.writes();
+    }
+
+    void refuse(Message& reply, const Error& error, ReplySink& sink) {
         if constexpr (P::Threads::many)
             if (kvilt::detail::NoWait::absorb(error)) return;
         if (is_damage(error)) corruption_errors_.fetch_add(1);
         const std::string why = error.reason(); // the coordinator adds the operation name and error code
         const std::string time = coordinator_.encode_latest_time();
-        // A write that has timed out is still in the kernel, and may yet reach the log.
-        const bool has_timed_out = error.code == Errc::io && error.os_code == ETIMEDOUT;
-        reply.error = has_timed_out && request.kind == MessageKind::update ? Errc::unknown : error.code;
+        reply.error = error.code;
         reply.cell.reset();
         reply.payload = why;
         reply.fence_epoch = metadata_.fence_epoch(); // see Coordinator::learn_from
@@ -161,6 +168,9 @@ private:
 
     // Creates the new cell on this node. A fallback node uses a fallback incarnation, because it forgets hints once it
     // has delivered them.
+    //
+    // Every error except Errc::unknown guarantees that the cell exists nowhere. If the cell may have reached the WAL, a
+    // replica therefore returns it as not yet durable, and the other replicas can still form a quorum.
     Result<void> update(const Message& request, Message& reply, ReplySink& sink) {
         if (lacks_data(request)) [[unlikely]]
             return still_receiving_error();
@@ -187,22 +197,32 @@ private:
             if constexpr (!requires { typename C::Clock; })
                 stamp.time = metadata_.writes(); // this number never decreases
             stamp.fence_epoch = metadata_.fence_epoch();
+            stamp.incarnation = metadata_.stamp_incarnation();
             if (request.hinted_for != no_node) KVILT_TRY(metadata_.take_fallback_incarnation(stamp.incarnation));
             return C::write(current, request.context, stamp, request.write_kind, request.payload, scratch);
         };
         if (request.hinted_for == no_node) {
             reply.sync_deferred =
                 request.sync_deferred && P::durable && replica_store_.engine().syncs({.sync = must_sync});
-            KVILT_TRY(replica_store_.update(request.shard, request.key, make, must_sync, result, request.fence_epoch,
-                                            sync_by(reply)));
+            auto stored = replica_store_.update(request.shard, request.key, make, must_sync, result,
+                                                request.fence_epoch, sync_by(reply));
+            if (!stored && !result.cell()) return std::unexpected(std::move(stored).error());
+            if (!stored) reply.sync_deferred = true;
         } else {
-            KVILT_TRY(metadata_.reserve_fallback_incarnations());
-            KVILT_TRY(hints_.update({request.hinted_for, request.shard, request.key, request.fence_epoch}, make,
-                                    coordinator_.wall_us(), must_sync, result));
+            KVILT_TRY(update_hint(request, make, result));
         }
         reply.cell = result.cell();
         sink.reply(reply);
         return {};
+    }
+
+    Result<void> update_hint(const Message& request, typename Hints<P>::MakeCell make, CellBuffer& result) {
+        KVILT_TRY(metadata_.reserve_fallback_incarnations());
+        const std::uint32_t failures = replica_store_.engine().failures();
+        auto stored = hints_.update({request.hinted_for, request.shard, request.key, request.fence_epoch}, make,
+                                    coordinator_.wall_us(), P::durable && request.sync, result);
+        if (stored || replica_store_.engine().failures() == failures) return stored;
+        return failure(Errc::unknown, "write", stored.error().reason() + "; the write may have taken effect");
     }
 
     Result<void> page(const Message& request, Message& reply, ReplySink& sink) {
@@ -269,6 +289,8 @@ private:
     typename P::Threads::template Atomic<std::uint64_t> superseded_writes_{0};
     typename P::Threads::template Atomic<std::uint64_t> corruption_errors_{0};
     typename P::Threads::template Atomic<std::uint64_t> failed_writes_{0};
+    // NodeMetadata::writes() when the disk last failed a write
+    typename P::Threads::template Atomic<std::uint64_t> failed_at_{~std::uint64_t{0}};
 };
 
 // Selects the membership state that a node with this coordinator keeps.

@@ -93,6 +93,9 @@ public:
     }
     bool alive(NodeId node) const { return liveness(node) != Liveness::dead; } // includes suspects
     bool suspects(NodeId node) const { return liveness(node) == Liveness::suspect; }
+    void note_storage_failure() const {
+        if (failure_detector_ != nullptr) failure_detector_->note_storage_failure(self_);
+    }
 
     // See Network::is_concurrent().
     bool is_concurrent() const { return network_.is_concurrent(); }

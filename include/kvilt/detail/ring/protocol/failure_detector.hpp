@@ -1,4 +1,4 @@
-// Tells a coordinator which nodes are probably slow or down.
+// Tells a coordinator which nodes are probably slow, unable to write, or down.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -12,6 +12,8 @@ namespace kvilt::cluster {
 class FailureDetector {
 public:
     virtual Liveness liveness(NodeId node) const = 0;
+    // Called by a node whose storage has failed a request, so that the next request already avoids it.
+    virtual void note_storage_failure(NodeId) const {}
 
 protected:
     ~FailureDetector() = default;

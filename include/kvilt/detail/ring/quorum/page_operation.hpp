@@ -61,14 +61,19 @@ public:
     void expire() override {
         fail(Errc::unavailable, "scan",
              std::to_string(replicas_.counted(replies_.size())) + " of " + std::to_string(needed_) +
-                 " required nodes responded");
+                 " required nodes responded" + refusal_);
     }
 
     void reply(const Message& message) override {
         coordinator_.learn_from(message);
         if constexpr (has_deadlines<C>)
             if (phase_of(message) != (writes_back_ ? 1 : 0)) return;
-        if (done() || replicas_.record_reply(message.from, !message.error) == nullptr || message.error) return;
+        if (done() || replicas_.record_reply(message.from, !message.error) == nullptr) return;
+        if (message.error) {
+            refusal_ = ", and one failed: " + std::string(message.payload);
+            for (const bool even_suspects : {false, true}) ask(replicas_.to_ask(needed_), even_suspects);
+            return;
+        }
         if constexpr (has_deadlines<C>)
             if (writes_back_) return conclude_write_back();
         replies_.push_back({std::string(message.payload), message.has_more});
@@ -174,6 +179,7 @@ private:
     bool syncs_ = false;
     bool writes_back_ = false; // second phase, needed only for expired values
     std::vector<PageReply> replies_{};
+    std::string refusal_{}; // the end of the error message
 };
 
 } // namespace kvilt::cluster

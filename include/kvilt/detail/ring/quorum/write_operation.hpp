@@ -1,12 +1,15 @@
 // Quorum write of one key.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
 #include <kvilt/detail/ring/protocol/coordinator.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
 #include <kvilt/detail/ring/quorum/replica_set.hpp>
 #include <kvilt/ring/reports.hpp>
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -35,6 +38,11 @@ struct IgnoredCell {
 // 3. `write` sends the cell to every replica.
 // A failure in `versions` means that nothing was written. After that, if too few replicas answer, the outcome is
 // unknown.
+//
+// Invariants:
+// 1. At most one cell is created. Another node gets the update only after the previous one has definitely refused it.
+// 2. Each replica counts toward the quorum at most once, either itself or through one fallback node.
+// 3. Errc::unavailable means that no node has the cell.
 template <class Coordinator>
 class WriteOperation final : public Operation {
 public:
@@ -108,7 +116,7 @@ public:
         // nothing was written. A duplicated request may have been applied before its second copy was rejected, and a
         // hint may have been stored.
         if (phase_ == Phase::write && refusal_ && *refusal_ != Errc::unavailable && written_.replicas == 0 &&
-            replicas_.count(State::asked) == 0 && !updater_must_sync_)
+            replicas_.count(State::asked) == 0 && updater_ == no_node)
             return fail(*refusal_, "write", "every reachable replica rejected the write: " + refusal_reason_);
         const std::string so_far = std::to_string(replicas_.counted(written_.replicas)) + " of " +
                                    std::to_string(plan_->needed) + " required nodes responded";
@@ -142,7 +150,19 @@ private:
                 .key = request_.key};
     }
 
+    // A node whose storage has failed is not chosen again as the updater or as a fallback node.
+    [[gnu::noinline]] void note_refusal(const Message& message) {
+        if (!refusal_) refusal_reason_ = message.payload;
+        if (!refusal_) refusal_ = message.error;
+        if (is_storage_failure(*message.error)) failed_.push_back(message.from);
+    }
+    bool has_failed(NodeId node) const noexcept {
+        return !failed_.empty() && std::find(failed_.begin(), failed_.end(), node) != failed_.end();
+    }
+
     void refuse(std::size_t alive, std::size_t needed) {
+        KVILT_ASSERT(!sent_); // invariant 3
+        if (refusal_) return fail(*refusal_, "write", refusal_reason_);
         fail(Errc::unavailable, "write",
              std::to_string(alive) + " of " + replicas_.describe() + " are reachable, but " + std::to_string(needed) +
                  " are required; nothing was written");
@@ -194,21 +214,28 @@ private:
         ask.payload = request_.value;
         bool has_asked = false;
         for (const auto& target : replicas_.targets())
-            if (phase_ == Phase::dry_run && target.alive && !coordinator_.placement().may_lack(shard_, target.replica))
+            if (phase_ == Phase::dry_run && target.alive && !has_failed(target.replica) &&
+                !coordinator_.placement().may_lack(shard_, target.replica))
                 has_asked = coordinator_.send(ask, target.replica, *this) || has_asked;
         if (!has_asked && phase_ == Phase::dry_run) send_update(choose_updater(false), false);
     }
 
     [[gnu::noinline]] void take_dry_run(const Message& message) {
-        if (phase_ == Phase::dry_run && !done() && !message.error) send_update(message.from, false);
+        if (phase_ != Phase::dry_run || done() || has_failed(message.from)) return;
+        if (!message.error) return send_update(message.from, false);
+        if (!is_storage_failure(*message.error)) return;
+        note_refusal(message);
+        if (choose_updater(false) == no_node) send_update(no_node, false);
     }
 
-    // Without a `chosen` replica, it asks a fallback node if the plan allows that.
+    // Without a `chosen` replica, it asks a fallback node if the plan allows that. Errc::full may stand for a limit of
+    // the key, which a fallback node would not notice.
     void send_update(NodeId chosen, bool may_decline) {
+        KVILT_ASSERT(!sent_ && !cell_); // invariant 1
         phase_ = Phase::update;
         const bool is_concurrent = coordinator_.is_concurrent();
         NodeId hinted_for = no_node;
-        if (chosen == no_node && plan_->uses_fallback_nodes) {
+        if (chosen == no_node && plan_->uses_fallback_nodes && refusal_ != Errc::full) {
             hinted_for = replicas_.targets().front().replica;
             chosen = first_fallback();
         }
@@ -234,7 +261,7 @@ private:
         NodeId chosen = no_node;
         int best = -1;
         for (const auto& target : replicas_.targets()) {
-            if (!target.alive) continue;
+            if (!target.alive || has_failed(target.replica)) continue;
             const bool complete = !coordinator_.placement().may_lack(shard_, target.replica);
             if (only_ready && (!complete || target.is_suspect || target.state == State::failed)) continue;
             const int rank =
@@ -251,6 +278,11 @@ private:
         if (message.is_busy && phase_of(message) != last_update_phase) {
             for (auto& target : replicas_.targets())
                 if (target.replica == updater_) target.state = State::failed;
+            sent_ = false;
+            return begin_update();
+        }
+        if (message.error && is_storage_failure(*message.error)) {
+            note_refusal(message);
             sent_ = false;
             return begin_update();
         }
@@ -346,7 +378,7 @@ private:
         NodeId suspect = no_node;
         if (coordinator_.placement().nodes() == copies) return no_node;
         for (const NodeId node : coordinator_.placement().fallback_nodes(shard_)) {
-            if (replicas_.includes(node)) continue;
+            if (replicas_.includes(node) || has_failed(node)) continue;
             const Liveness liveness = coordinator_.liveness(node);
             if (liveness == Liveness::alive) return node;
             if (liveness == Liveness::suspect && suspect == no_node) suspect = node;
@@ -359,11 +391,7 @@ private:
         Target* const target = replicas_.record_reply(message.from, !message.error);
         if (target == nullptr) return;
         if (message.is_busy) return hand_off(*target);
-        if (message.error) {
-            if (!refusal_) refusal_reason_ = message.payload;
-            if (!refusal_) refusal_ = message.error;
-            return;
-        }
+        if (message.error) return on_rejection(message, *target);
         const bool hint = target->asked != target->replica;
         written_.hints += hint;
         if (!hint || plan_->uses_fallback_nodes) ++written_.replicas;
@@ -376,7 +404,16 @@ private:
         if (target.asked == target.replica) write_to_fallback(write, target);
     }
 
+    // A strict quorum leaves no hint, because the replica counts its failed writes and is repaired by anti-entropy.
+    [[gnu::noinline]] void on_rejection(const Message& message, Target& target) {
+        note_refusal(message);
+        if (!plan_->uses_fallback_nodes || !has_failed(message.from)) return;
+        Message write = write_message();
+        write_to_fallback(write, target);
+    }
+
     void conclude() {
+        KVILT_ASSERT(written_.replicas == replicas_.count(State::answered)); // invariant 2
         if (replicas_.counted(written_.replicas) >= plan_->needed) finish();
     }
 
@@ -399,6 +436,7 @@ private:
     bool asking_ = false;
     std::optional<Errc> refusal_{}; // the first rejection
     std::string refusal_reason_{};
+    std::vector<NodeId> failed_{};
     std::string scratch_{}; // backing storage for the cell
     CellBuffer answered_{}; // the cell that a replica created in `update`
     std::optional<Cell> cell_{};

@@ -1,0 +1,108 @@
+// Tests that requests are routed around a replica whose disk returns errors.
+
+#include "../../rings.hpp"
+#include "ring.hpp"
+
+namespace storage_errors {
+
+using namespace kvilt;
+using namespace ring;
+
+constexpr int keys = 30;
+
+std::string directory(NodeId node) { return "ring/node-" + std::to_string(node.number); }
+
+void fail_writes(MemoryWorld& world, const std::string& path, int code) {
+    for (const CallKind kind : {CallKind::create, CallKind::write, CallKind::reserve})
+        world.inject({.kind = kind, .os_code = code, .for_ever = true, .path = path});
+}
+
+template <class Store>
+void overwrite_all(Store& store, int round) {
+    for (int n = 0; n < keys; ++n) {
+        store.put(key(n), value(round), {.context = store.fetch(key(n)).value().context, .sync = true}).value();
+        REQUIRE(store.get(key(n)).value() == value(round));
+    }
+}
+
+TEST_CASE_TEMPLATE("no request fails when one disk starts to return errors", Store, documented::ReadmeRing, Sloppy,
+                   presets::DynamoDb, presets::RedisCluster) {
+    for (const int code : {EIO, EROFS, ENOSPC, 0})
+        for (const std::size_t place : {0U, 1U}) {
+            CAPTURE(code);
+            CAPTURE(place);
+            MemoryWorld world;
+            Store store = Store::open("ring", small<Store>(3), world.environment()).value();
+            overwrite_all(store, 0);
+            const NodeId bad = store.cluster().owners(key(0))[place];
+            if (code == 0)
+                world.inject({.kind = CallKind::sync, .for_ever = true, .path = directory(bad)});
+            else
+                fail_writes(world, directory(bad), code);
+            overwrite_all(store, 1);
+            store.erase(key(0)).value();
+            CHECK(store.cluster().nodes()[bad.number].liveness == Liveness::suspect);
+            CHECK(store.cluster().view(NodeId{(bad.number + 1) % 3}).value()[bad.number].liveness == Liveness::suspect);
+            for (int n = 1; n < keys; ++n)
+                CHECK(store.get(key(n), {.level = ConsistencyLevel::one}).value() == value(1));
+            world.clear_faults();
+            store.resume().value();
+            overwrite_all(store, 2);
+            CHECK(store.cluster().nodes()[bad.number].liveness == Liveness::alive);
+        }
+}
+
+TEST_CASE("a replica does not overwrite a sibling that it has stamped but failed to store") {
+    MemoryWorld world;
+    Sloppy store = Sloppy::open("ring", small<Sloppy>(3), world.environment()).value();
+    const NodeId first = store.cluster().owners("k")[0];
+    fail_writes(world, directory(first), EIO);
+    store.put("k", "a").value();
+    world.clear_faults();
+    store.resume().value();
+    SUBCASE("in the same run") {}
+    SUBCASE("after a clean restart") {
+        store.cluster().stop(first).value();
+        store.cluster().start(first).value();
+    }
+    store.put("k", "b").value();
+    CHECK(store.fetch("k", {.level = ConsistencyLevel::all}).value().values.size() == 2);
+}
+
+TEST_CASE("a sloppy quorum passes over replicas and fallback nodes that cannot write") {
+    for (const std::size_t bad_fallback : {0U, 1U, 2U}) {
+        MemoryWorld world;
+        Sloppy store = Sloppy::open("ring", small<Sloppy>(6), world.environment()).value();
+        for (const NodeId node : store.cluster().owners("k")) fail_writes(world, directory(node), EIO);
+        fail_writes(world, directory(non_replicas(store, "k")[bad_fallback]), EIO);
+        CHECK(store.put("k", "a").value().hints == 2);
+        CHECK(store.put("k", "b").value().hints == 2);
+    }
+}
+
+TEST_CASE_TEMPLATE("a ring that cannot write at all says why and writes nothing", Store, documented::ReadmeRing,
+                   presets::DynamoDb) {
+    MemoryWorld world;
+    Store store = Store::open("ring", small<Store>(3), world.environment()).value();
+    overwrite_all(store, 0);
+    fail_writes(world, "node-", EROFS);
+    CHECK(store.put(key(0), "in flight").error() == Errc::unknown);
+    for (int n = 1; n < keys; ++n) CHECK(store.put(key(n), "refused").error() == Errc::read_only);
+    world.clear_faults();
+    store.resume().value();
+    for (int n = 1; n < keys; ++n) CHECK(store.get(key(n)).value() == value(0));
+}
+
+TEST_CASE("a leader that cannot read a key hands over until a replica can") {
+    using Store = presets::DynamoDb;
+    MemoryWorld world;
+    Store store = Store::open("ring", small<Store>(3), world.environment()).value();
+    overwrite_all(store, 0);
+    store.flush().value();
+    for (const std::uint32_t node : {0U, 1U})
+        world.inject({.kind = CallKind::read, .for_ever = true, .path = directory({node}) + "/table-"});
+    for (int n = 0; n < keys; ++n) CHECK(store.get(key(n)).value() == value(0));
+    overwrite_all(store, 1);
+}
+
+} // namespace storage_errors
