@@ -1,0 +1,51 @@
+// Wrote v14/rings/ into the working directory, when compiled with the headers of kvilt 0.14.0. It is not part of the
+// build. tests/unit/ring/golden_rings_test.cpp and tests/tool/ read the rings.
+#include <kvilt/backup.hpp>
+
+#include "../rings.hpp"
+
+using namespace kvilt;
+
+// Leaves entries in SSTables and in the WAL. Node 2 misses the last writes, unless `stale` is false.
+template <class Ring>
+void fill(Ring& ring, bool stale = true) {
+    auto names = Map<int, std::string>::open(ring, "names").value();
+    for (int n = 0; n < 20; ++n) ring.put("key-" + std::to_string(n), "value-" + std::to_string(n)).value();
+    ring.put("erased", "old").value();
+    ring.put("twice", "first").value();
+    names.put(1, "ann").value();
+    ring.cluster().repair().value();
+    ring.flush().value();
+    if (stale) ring.cluster().stop(NodeId{2}).value();
+    ring.erase("erased").value();
+    ring.put("twice", "second").value(); // a sibling, if the ring has vector clocks
+    names.put(2, "bob").value();
+}
+
+template <class Ring>
+Ring create(const std::string& directory, const NodeList& nodes = {}) {
+    typename Ring::Options options;
+    options.log.segment_bytes_min = 4096;
+    options.partition.nodes = nodes;
+    return Ring::open(directory, options).value();
+}
+
+template <class Ring>
+void write(const std::string& directory) {
+    auto ring = create<Ring>(directory);
+    fill(ring);
+    ring.close().value();
+}
+
+int main() {
+    write<documented::ReadmeRing>("readme");
+    write<presets::Cassandra>("cassandra");
+    write<presets::DynamoDb>("dynamodb");
+
+    auto ring = create<documented::TutorialRing>(
+        "/tmp/golden/ring",
+        {{.directory = "/tmp/golden/a"}, {.directory = "/tmp/golden/b"}, {.directory = "/tmp/golden/c"}});
+    fill(ring, false);
+    ring.cluster().join({.directory = "/tmp/golden/d"}).value();
+    Backups("backups").add(ring).value();
+}

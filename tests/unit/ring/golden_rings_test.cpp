@@ -1,0 +1,81 @@
+// Opens, reads, writes and grows rings that kvilt 0.14.0 wrote. tests/golden/write_rings.cpp shows their contents.
+#include <kvilt/backup.hpp>
+
+#include "../../rings.hpp"
+#include "ring.hpp"
+#include <filesystem>
+#include <fstream>
+
+namespace golden_rings {
+
+using namespace ring;
+namespace fs = std::filesystem;
+using Names = Map<int, std::string>;
+
+void load(MemoryWorld& world, const std::string& name) {
+    const fs::path rings = KVILT_GOLDEN_DIR "/v14/rings";
+    for (const auto& entry : fs::recursive_directory_iterator(rings / name)) {
+        if (!entry.is_regular_file()) continue;
+        const fs::path path = entry.path().lexically_relative(rings);
+        std::string bytes(entry.file_size(), '\0');
+        std::ifstream(entry.path(), std::ios::binary).read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
+        world.files().create_directory(path.parent_path().string()).value();
+        world.replace(path.string(), bytes).value();
+    }
+}
+
+template <class S>
+void check_contents(S& store) {
+    for (int n = 0; n < 20; ++n) CHECK(store.get(key(n)).value() == value(n));
+    CHECK_FALSE(store.get("erased").value());
+    if constexpr (S::template has<Capability::siblings>) {
+        const auto twice = store.fetch("twice").value().values;
+        CHECK(std::multiset(twice.begin(), twice.end()) == std::multiset<std::string>{"first", "second"});
+    } else {
+        CHECK(store.get("twice").value() == "second");
+    }
+    auto names = Names::open(store, "names").value();
+    CHECK(names.get(1).value() == "ann");
+    CHECK(names.get(2).value() == "bob");
+}
+
+template <class S>
+void use(MemoryWorld& world, const std::string& directory, const typename S::Options& options = {}) {
+    {
+        auto store = S::open(directory, options, world.environment()).value();
+        for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
+        if constexpr (!std::same_as<S, presets::Cassandra>) check_contents(store); // it may read the stale replica
+        store.cluster().repair().value();
+        check_contents(store);
+        store.put("new", "value").value();
+        Names::open(store, "names").value().put(3, "cy").value();
+        store.close().value();
+    }
+    auto store = S::open(directory, options, world.environment()).value();
+    check_contents(store);
+    CHECK(store.get("new").value() == "value");
+    CHECK(Names::open(store, "names").value().get(3).value() == "cy");
+    CHECK(store.cluster().differences().value() == 0);
+    CHECK(store.verify().has_value());
+}
+
+TEST_CASE("rings written by 0.14.0 keep their data") {
+    MemoryWorld world;
+    for (const char* const name : {"readme", "cassandra", "dynamodb"}) load(world, name);
+    use<documented::ReadmeRing>(world, "readme");
+    use<presets::Cassandra>(world, "cassandra");
+    use<presets::DynamoDb>(world, "dynamodb");
+}
+
+TEST_CASE("a ring's backup written by 0.14.0 opens with the options of the original") {
+    MemoryWorld world;
+    load(world, "backups");
+    CHECK(Backups("backups", world.environment()).restore("restored").value().lost_nodes.empty());
+    documented::TutorialRing::Options options;
+    options.partition.nodes = {
+        {.directory = "/tmp/golden/a"}, {.directory = "/tmp/golden/b"}, {.directory = "/tmp/golden/c"}};
+    use<documented::TutorialRing>(world, "restored", options);
+    CHECK_FALSE(world.files().exists("/tmp/golden").value());
+}
+
+} // namespace golden_rings
