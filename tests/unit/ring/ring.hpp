@@ -25,7 +25,7 @@ using namespace kvilt;
 // another. Unless a comment says otherwise, a ring has three replicas, reads and writes need two of them, and the last
 // write wins.
 
-// Has SSTables and mapped files, which tests can damage, but no scans. For one thread.
+// Has SSTables and mapped files, which tests can damage. For one thread.
 using Strict = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>, replication::Quorum<3, 2, 2>,
                         conflict::LastWriteWins<>>;
 
@@ -33,7 +33,7 @@ using Strict = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, partition::R
 using StrictPair = assemble<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>,
                             replication::Quorum<2, 1, 2>, conflict::LastWriteWins<>>;
 
-// For many threads. Maps no file, so that each access to a disk can fail. Has SSTables, but no scans.
+// For many threads. Maps no file, so that each access to a disk can fail. Has SSTables.
 using Careful = assemble<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Slots<64>,
                          replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
@@ -108,7 +108,7 @@ using SlottedLeaders = LeadersOf<partition::ScatterGather<partition::Slots<64>>,
 using RangedLeaders = LeadersOf<partition::Range>;
 // With two replicas, so that all nodes vote.
 using LeaderPair = LeadersOf<partition::ScatterGather<partition::Ring<16>>, LeaderWithAnyAck<2>>;
-// With leaders and compare-and-set. Has SSTables, but no scans. For one thread.
+// With leaders and compare-and-set. Has SSTables. For one thread.
 using Versioned = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Ring<16>, replication::LeaderFollower<3>,
                         conflict::Version>;
 

@@ -153,8 +153,12 @@ Result<void> verify_copied(const S& from) {
     return verified;
 }
 
-inline DeadlineStamp deadline_after(std::chrono::microseconds left) {
-    return DeadlineStamp(kvilt::deadline_after(left, system_time()));
+template <class S>
+DeadlineStamp deadline_in([[maybe_unused]] S& store, std::chrono::microseconds left) {
+    if constexpr (is_ring<S>)
+        return DeadlineStamp(deadline_after(left, detail::BackendAccess::backend(store).front_coordinator().wall_us()));
+    else
+        return DeadlineStamp(deadline_after(left, system_time()));
 }
 
 // Returns the time on the system clock at which a record of `backend` expires.
@@ -184,7 +188,9 @@ Result<void> add_scanned(S& from, Cursor& rows, Bytes value, Batch& to) {
         to.add({.key = rows.key(), .cell = {.value = value}});
     } else {
         KVILT_TRY_ASSIGN(left, detail::BackendAccess::backend(from).ttl(rows.key(), collections::newest_of(from)));
-        if (left) to.add({.key = rows.key(), .cell = {.stamp = deadline_after(*left).bytes(), .value = value}});
+        if (left)
+            to.add(
+                {.key = rows.key(), .cell = {.stamp = collections::deadline_in(from, *left).bytes(), .value = value}});
     }
     return {};
 }
@@ -273,7 +279,7 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
                 if (!collections::may_have_ttls(backend)) continue;
                 KVILT_TRY_ASSIGN(left, backend.ttl(keys[n], at));
                 if (left)
-                    values[n].deadline = DeadlineStamp::read({.stamp = deadline_after(*left).bytes()});
+                    values[n].deadline = DeadlineStamp::read({.stamp = collections::deadline_in(from, *left).bytes()});
                 else
                     values[n] = {}; // it has expired or been erased since it was read
             }

@@ -76,7 +76,7 @@ TEST_CASE_TEMPLATE("a copy into a ring replaces what a node held when it went do
     for (int n = 0; n < 20; ++n) names.put(n, "old").value();
     LiveCopy(from, to).catch_up().value();
     to.cluster().stop(NodeId{0}).value();
-    for (int n = 0; n < 20; ++n) names.put(n, "new").value();
+    for (int n = 0; n < 20; ++n) names.put(n, "new", {.expires_in = 1h}).value();
     names.erase(names.query().below(5)).value();
     LiveCopy(from, to).finish().value();
     to.cluster().start(NodeId{0}).value();
