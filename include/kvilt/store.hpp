@@ -176,9 +176,9 @@ public:
         KVILT_TRY(check_usable());
         const detail::RunningCallback running(detail::identity_of(*backend_));
         return backend_->bulk().for_each(range, options.level, KeySpace::user, [&](const auto& row) -> Result<bool> {
-            std::vector<std::string> siblings;
-            Fetched<Value> fetched{.context = row.read_siblings([&](Bytes one) { siblings.emplace_back(one); })};
-            for (const std::string& one : siblings) {
+            std::vector<std::string> encoded;
+            Fetched<Value> fetched{.context = row.read_siblings([&](Bytes one) { encoded.emplace_back(one); })};
+            for (const std::string& one : encoded) {
                 KVILT_TRY_ASSIGN(value, decode_value<Value>(one));
                 fetched.values.push_back(std::move(value));
             }
