@@ -106,7 +106,7 @@ public:
     ///
     /// @retval Errc::not_found The backup directory does not exist.
     /// @retval Errc::io The directory could not be read.
-    [[nodiscard]] KVILT_DECL OwningResult<std::vector<Backup>> list() const;
+    [[nodiscard]] KVILT_DECL Answer<std::vector<Backup>> list() const;
 
     /// Restores a backup to a new directory, verifying each file. The directory can then be opened as a store.
     ///
@@ -133,7 +133,7 @@ public:
     /// @retval Errc::not_found The backup directory does not exist.
     /// @retval Errc::locked Another operation is modifying the backup directory.
     /// @retval Errc::io A file operation failed.
-    [[nodiscard]] KVILT_DECL Result<std::uint64_t> verify();
+    [[nodiscard]] KVILT_DECL Answer<std::uint64_t> verify();
 
     /// Deletes all but the latest `count` backups.
     ///

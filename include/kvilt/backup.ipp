@@ -9,7 +9,7 @@ KVILT_DECL void Backups::on_progress(std::function<void(std::uint64_t done, std:
     progress_.show = std::move(show);
 }
 
-KVILT_DECL OwningResult<std::vector<Backup>> Backups::list() const {
+KVILT_DECL Answer<std::vector<Backup>> Backups::list() const {
     KVILT_TRY_ASSIGN(places, find());
     std::vector<Backup> backups;
     for (const Place& one : places) backups.push_back(describe(one));
@@ -42,7 +42,7 @@ KVILT_DECL Result<Backup> Backups::restore(const std::string& to, std::uint64_t 
     return restored;
 }
 
-KVILT_DECL Result<std::uint64_t> Backups::verify() {
+KVILT_DECL Answer<std::uint64_t> Backups::verify() {
     KVILT_TRY_ASSIGN(
         lock, environment_.files->lock(directory_, LockMode::shared)); // a shared lock works on a read-only disk too
     KVILT_TRY_ASSIGN(places, find());

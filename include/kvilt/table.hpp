@@ -19,7 +19,7 @@ namespace kvilt {
 /// @retval Errc::closed The store is closed.
 /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
 template <class S>
-[[nodiscard]] OwningResult<std::vector<std::string>> table_names(S& store) {
+[[nodiscard]] Answer<std::vector<std::string>> table_names(S& store) {
     static_cast<void>(collections::CanHoldCollections<S>());
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     // The catalogue's directory omits tables that kvilt 0.6.0 created on a ring or copied from a ring, so find those

@@ -264,7 +264,7 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 /// | ------------------------------------ | ------------------------------------------ | ----------------------- |
 /// | `void`                               | `Result<void>`                             | always                  |
 /// | a `T`                                | `Result<T>`                                | always                  |
-/// | a `bool` or `std::optional`          | `Answer<T>`                                | always, even on `false` |
+/// | a `bool`, optional or container      | `Answer<T>`                                | always, even on `false` |
 /// | `Result<T>` or `Answer<T>`           | `Result<T>` or `Answer<T>`, as above       | unless it is an error   |
 /// | `std::expected<T, E>` for your own E | `std::expected<T, std::variant<E, Error>>` | unless it is an error   |
 ///

@@ -370,7 +370,7 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::unknown.
-    [[nodiscard]] Result<std::uint64_t> migrate() { return this->migrate_rows(); }
+    [[nodiscard]] Answer<std::uint64_t> migrate() { return this->migrate_rows(); }
 
     // ---- reading
 
@@ -398,7 +398,7 @@ public:
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.
     template <class Keys = std::initializer_list<BracedKey>>
-    [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(const Keys& keys) const {
+    [[nodiscard]] Answer<std::vector<std::optional<Value>>> get_many(const Keys& keys) const {
         KVILT_TRY(this->check());
         return this->read_values(keys, [this](const auto& key) { return this->row_of(key); });
     }

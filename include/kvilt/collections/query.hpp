@@ -371,7 +371,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.
-    [[nodiscard]] OwningResult<Page> page() const {
+    [[nodiscard]] Answer<Page> page() const {
         KVILT_TRY_ASSIGN(rows, cursor(no_limit));
         return read_page<Entry>(
             rows, [&] { return decode(rows.key(), rows.value()); }, [&](Bytes key) { return source_.stored_key(key); });
@@ -390,7 +390,7 @@ public:
         static_cast<void>(collections::HasSiblings<typename Source::Store>());
         if constexpr (Source::Store::template has<Capability::replicated>) {
             using Element = typename decltype(fetch_entry(source_.stored_cursor({}, {})))::value_type;
-            return [&]() -> OwningResult<PageOf<Element>> {
+            return [&]() -> Answer<PageOf<Element>> {
                 KVILT_TRY_ASSIGN(selection, selected());
                 if (selection.empty()) return PageOf<Element>();
                 const detail::RunningCallback running(detail::identity_of(*source_.backend)); // a migration function

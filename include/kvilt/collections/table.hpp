@@ -398,7 +398,7 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::unknown.
-    [[nodiscard]] Result<std::uint64_t> migrate() { return this->migrate_rows(); }
+    [[nodiscard]] Answer<std::uint64_t> migrate() { return this->migrate_rows(); }
 
     /// Drops an index that this program no longer declares, and erases its entries: `orders.drop_index({"status"})`.
     ///
@@ -449,7 +449,7 @@ public:
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.
     template <class Keys = std::initializer_list<typename collections::BracedBound<Members, 0>::type>>
-    [[nodiscard]] OwningResult<std::vector<std::optional<Row>>> get_many(const Keys& keys) const {
+    [[nodiscard]] Answer<std::vector<std::optional<Row>>> get_many(const Keys& keys) const {
         KVILT_TRY(this->check());
         return this->read_values(keys, [this](const auto& key) {
             if constexpr (sizeof...(sort) == 0)
@@ -615,7 +615,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.
-    [[nodiscard]] Result<std::uint64_t> verify() const {
+    [[nodiscard]] Answer<std::uint64_t> verify() const {
         KVILT_TRY(this->check());
         collections::NeedsOneStore<S>();
         static_assert(S::template has<Capability::ordered_keys>,

@@ -46,54 +46,37 @@ using Exception = std::bad_expected_access<Error>;
 template <class T>
 using Result = std::expected<T, Error>;
 
-/// A Result that holds a container, or a struct that contains one. It converts to and from `Result<T>`.
+namespace detail {
+
+template <class T>
+inline constexpr bool is_optional_answer = false;
+template <class T>
+inline constexpr bool is_optional_answer<std::optional<T>> = true;
+
+} // namespace detail
+
+/// The Result of a lookup, a count, a listing or a conditional write. It prevents two mistakes that a Result allows.
 ///
-/// On a temporary, value() and `operator*` return the value itself rather than a reference into the temporary. This
-/// makes `for (const auto& row : query.page().value().rows)` safe even on compilers that destroy the temporaries of a
-/// range-based for loop before the first iteration (g++ before 15). `operator->` cannot offer this protection; see
-/// docs/reference/errors.md.
-template <class T, class E = Error>
-class OwningResult : public std::expected<T, E> {
-    using Base = std::expected<T, E>;
-
-public:
-    /// Converts from a plain Result.
-    OwningResult(Base result) : Base(std::move(result)) {} // NOLINT: intentionally implicit
-    /// Creates a successful result.
-    OwningResult(T value) : Base(std::move(value)) {} // NOLINT
-    /// Creates a failed result.
-    OwningResult(std::unexpected<Error> error) : Base(std::move(error)) {} // NOLINT
-    /// Creates a successful result with a value-initialized `T`.
-    OwningResult() = default;
-
-    /// Returns a reference to the value, or throws Exception if the operation failed.
-    T& value() & { return Base::value(); }
-    /// Returns a const reference to the value, or throws Exception if the operation failed.
-    const T& value() const& { return Base::value(); }
-    /// Moves the value out of a temporary, or throws Exception if the operation failed.
-    T value() && { return std::move(Base::value()); }
-
-    /// Returns a reference to the value. The operation must have succeeded.
-    T& operator*() & noexcept { return Base::operator*(); }
-    /// Returns a const reference to the value. The operation must have succeeded.
-    const T& operator*() const& noexcept { return Base::operator*(); }
-    /// Moves the value out of a temporary. The operation must have succeeded.
-    T operator*() && { return std::move(Base::operator*()); }
-};
-
-/// The Result of a lookup, a count or a conditional write. Unlike a plain Result, it cannot be tested as a `bool`.
-///
-/// With a plain Result, `if (map.contains(key))` would test whether the call succeeded, and so would be true for a
-/// missing key. An Answer makes you say which of the two you mean:
+/// If `T` is a `bool`, a number or an optional, an Answer cannot be tested as a condition. With a plain Result,
+/// `if (map.contains(key))` would test whether the call succeeded, and so would be true for a missing key. An Answer
+/// makes you say which of the two you mean:
 ///
 ///     if (map.contains(key).value()) ...              // the key exists; throws kvilt::Exception on an error
 ///     const auto found = map.get(key);
 ///     if (!found.has_value()) return found.error();   // the call failed
 ///
+/// Unless `T` is an optional, value() and `operator*` of a temporary return the value itself rather than a reference.
+/// This makes `for (const auto& row : query.page().value().rows)` safe even on compilers that destroy the temporaries
+/// of a range-based for loop before the first iteration (g++ before 15). `operator->` cannot offer this protection; see
+/// docs/reference/errors.md.
+///
 /// It converts implicitly to and from `Result<T>`.
 template <class T, class E = Error>
 class Answer : public std::expected<T, E> {
     using Base = std::expected<T, E>;
+    static constexpr bool is_optional = detail::is_optional_answer<T>;
+    static constexpr bool is_condition = is_optional || std::is_arithmetic_v<T>;
+    using Taken = std::conditional_t<is_optional, T&&, T>; // moving an optional would slow down every get()
 
 public:
     /// Converts from a plain Result by moving it.
@@ -106,20 +89,38 @@ public:
     Answer(const T& value) : Base(std::in_place, value) {} // NOLINT
     /// Creates a failed result.
     Answer(std::unexpected<Error>&& error) : Base(std::move(error)) {} // NOLINT
+    /// Creates a failed result by copying `error`.
+    Answer(const std::unexpected<Error>& error) : Base(error) {} // NOLINT
     /// Creates a successful result with a value-initialized `T`.
     Answer() = default;
 
-    /// Testing an Answer as a condition is a compile-time error. Use `value()` or `has_value()` instead.
+    /// Returns a reference to the value, or throws Exception if the operation failed.
+    T& value() & { return Base::value(); }
+    /// Returns a const reference to the value, or throws Exception if the operation failed.
+    const T& value() const& { return Base::value(); }
+    /// Moves the value out of a temporary, or throws Exception if the operation failed.
+    Taken value() && { return static_cast<Base&&>(*this).value(); }
+
+    /// Returns a reference to the value. The operation must have succeeded.
+    T& operator*() & noexcept { return Base::operator*(); }
+    /// Returns a const reference to the value. The operation must have succeeded.
+    const T& operator*() const& noexcept { return Base::operator*(); }
+    /// Moves the value out of a temporary. The operation must have succeeded.
+    Taken operator*() && { return std::move(Base::operator*()); }
+
+    /// Returns whether the operation succeeded. This is a compile-time error if `T` is a `bool`, a number or an
+    /// optional: use `value()` or `has_value()` instead.
     explicit operator bool() const noexcept {
-        static_assert(std::is_void_v<T>,
+        static_assert(!is_condition,
                       "kvilt: testing this result as a bool is ambiguous. Write .value() for the answer (it throws on "
                       "an error), or .has_value() to check that the call succeeded.");
-        return false;
+        return this->has_value();
     }
 
     /// Comparing an Answer with a `bool` is a compile-time error, because a failed call could be mistaken for a valid
     /// result.
     template <std::same_as<bool> Bool>
+        requires is_condition
     bool operator==(const Bool&) const noexcept {
         return static_cast<bool>(*this);
     }
@@ -137,7 +138,7 @@ public:
     template <class U = T>
     T value_or(U&& fallback) && {
         using Given = std::remove_cvref_t<U>;
-        static_assert(std::is_arithmetic_v<T> || std::same_as<Given, T> || std::same_as<Given, std::nullopt_t>,
+        static_assert(!is_optional || std::same_as<Given, T> || std::same_as<Given, std::nullopt_t>,
                       "kvilt: value_or() on this result replaces an error, not a missing value. Write "
                       ".value().value_or(x) for a default, or .value_or(std::nullopt) to treat errors as missing.");
         return static_cast<Base&&>(*this).value_or(std::forward<U>(fallback));

@@ -127,7 +127,7 @@ public:
     /// @retval Errc::not_found A file has been deleted.
     /// @retval Errc::io A file could not be read.
     /// @retval Errc::closed The store is closed.
-    [[nodiscard]] Result<std::uint64_t> verify() const {
+    [[nodiscard]] Answer<std::uint64_t> verify() const {
         static_assert(offers(Capability::files), "kvilt: this store has no local files to verify.");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (offers(Capability::files)) return detail::BackendAccess::backend(self()).verify();

@@ -164,7 +164,7 @@ public:
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Value = std::string, class Keys = std::initializer_list<KeyView>, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard]] OwningResult<std::vector<std::optional<Value>>> get_many(const Keys& keys, Level level = {}) const {
+    [[nodiscard]] Answer<std::vector<std::optional<Value>>> get_many(const Keys& keys, Level level = {}) const {
         std::vector<std::optional<Value>> values(std::size(keys));
         std::optional<Error> error;
         const auto decode = [&](std::size_t n, Bytes bytes) {

@@ -76,7 +76,7 @@ public:
     /// @retval Errc::invalid_argument The ring has no node `observer`.
     /// @retval Errc::unavailable The observer is down.
     /// @retval Errc::closed The store has been closed.
-    OwningResult<std::vector<PeerView>> view(NodeId observer) const {
+    Answer<std::vector<PeerView>> view(NodeId observer) const {
         KVILT_TRY(cluster_.check());
         const Pass pass(cluster_->nodes().gate());
         KVILT_TRY(check(observer));
@@ -199,7 +199,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    OwningResult<RebuildReport> rebuild(NodeId node) { return rebuild({node}, cluster::AcceptedLoss::some_writes); }
+    Answer<RebuildReport> rebuild(NodeId node) { return rebuild({node}, cluster::AcceptedLoss::some_writes); }
 
     /// Rebuilds several nodes, **accepting the loss of any shard that has no surviving replica**.
     ///
@@ -214,7 +214,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    OwningResult<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
+    Answer<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
         return rebuild(nodes, cluster::AcceptedLoss::everything);
     }
 
@@ -281,7 +281,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    OwningResult<RepairReport> repair() {
+    Answer<RepairReport> repair() {
         KVILT_TRY(cluster_.check());
         return cluster_->scheduler().repair();
     }
@@ -320,7 +320,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<std::uint64_t> scrub() {
+    Answer<std::uint64_t> scrub() {
         KVILT_TRY(cluster_.check());
         return cluster_->scheduler().scrub();
     }
@@ -332,7 +332,7 @@ public:
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::closed The store has been closed.
-    Result<std::uint64_t> differences() {
+    Answer<std::uint64_t> differences() {
         KVILT_TRY(cluster_.check());
         return cluster_->scheduler().count_differences();
     }
@@ -420,7 +420,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    OwningResult<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
+    Answer<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
         KVILT_TRY(cluster_.check());
         return changes().replace(node, spec);
     }
@@ -531,7 +531,7 @@ private:
     }
 
     // Rebuilds lost nodes before damaged ones, because a damaged node may still hold data that a lost node needs.
-    OwningResult<RebuildReport> rebuild(const std::vector<NodeId>& nodes, cluster::AcceptedLoss accepted) {
+    Answer<RebuildReport> rebuild(const std::vector<NodeId>& nodes, cluster::AcceptedLoss accepted) {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
         for (const NodeId node : nodes) KVILT_TRY(check(node));

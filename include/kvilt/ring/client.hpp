@@ -163,7 +163,7 @@ public:
     /// @retval Errc::io In a ring with leaders, a system call failed on the node that served the read.
     /// @retval Errc::closed The store has been closed.
     template <class Value = std::string>
-    [[nodiscard]] OwningResult<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const {
+    [[nodiscard]] Answer<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const {
         Fetched<Value> fetched;
         Result<void> result;
         const auto add = [&](Bytes bytes) {

@@ -98,7 +98,7 @@ public:
     /// @retval Errc::corruption Every replica that answered has damaged data.
     /// @retval Errc::closed The store has been closed.
     template <class Item = std::string>
-    [[nodiscard]] OwningResult<std::vector<Item>> get(KeyView key, const ReadOptions& options = {}) const {
+    [[nodiscard]] Answer<std::vector<Item>> get(KeyView key, const ReadOptions& options = {}) const {
         std::vector<Item> items;
         KVILT_TRY(client_.read(key, options.level, [&](const Cell& cell) -> Result<void> {
             for (const Bytes bytes : Ring::Conflict::items(cell)) {

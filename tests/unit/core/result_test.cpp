@@ -64,6 +64,15 @@ TEST_CASE("an Answer converts to and from a Result and distinguishes false from 
     static_assert(sizeof(Answer<bool>) == sizeof(Result<bool>));
 }
 
+TEST_CASE("an Answer with a container can be tested for success, and hands its value to a loop") {
+    using Letters = Answer<std::string>;
+    CHECK(static_cast<bool>(Letters(std::string())));
+    CHECK_FALSE(static_cast<bool>(Letters(failure(Errc::io, "read"))));
+    CHECK(Letters(failure(Errc::io, "read")).value_or("none") == "none");
+    static_assert(std::same_as<decltype(Letters().value()), std::string>);
+    static_assert(std::same_as<decltype(*Letters()), std::string>);
+}
+
 TEST_CASE("an error prints its message and can be moved out of an exception") {
     Exception exception(refused().error());
     std::ostringstream stream;

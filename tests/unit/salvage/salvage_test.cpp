@@ -167,7 +167,7 @@ Keys flip_a_bit(MemoryWorld& world, std::uint64_t random, std::string& place) {
 template <class S>
 void check_copy(MemoryWorld& world, const std::string& directory, const Content& content) {
     const S copy = open<S>(world, directory).value();
-    REQUIRE(copy.verify());
+    REQUIRE(copy.verify().has_value());
     REQUIRE(wrong_keys(copy, content).empty());
 }
 
@@ -237,7 +237,7 @@ TEST_CASE_TEMPLATE("a flipped bit never gets a valid checksum and salvage recove
         const SalvageReport report = salvage_store<S>(world).value();
         REQUIRE(files_in(world) == before);
         const S saved = open<S>(world, "saved").value();
-        REQUIRE(saved.verify());
+        REQUIRE(saved.verify().has_value());
         for (const std::string& wrong : wrong_keys(saved, content)) {
             INFO(wrong, " in ", report.to_string());
             REQUIRE(at_risk.contains(wrong));
@@ -413,7 +413,7 @@ TEST_CASE_TEMPLATE("salvage works without a manifest", S, Tree, Bitcask, Shards)
         CHECK((lost && range(key(40), key(44)).contains(wrong)));
     saved.put("a", "b").value();
     saved.compact().value();
-    CHECK(saved.verify());
+    CHECK(saved.verify().has_value());
 }
 
 TEST_CASE("salvage reports the keys of a missing or damaged SSTable") {

@@ -296,7 +296,7 @@ TEST_CASE("every flipped bit of a closed store is detected or harmless") {
                 file->write_at(at, {&flipped, 1}).value();
             }
             auto store = Ledger::open("store", {}, environment);
-            if (!store || !store->verify()) {
+            if (!store || !store->verify().has_value()) {
                 ++found;
                 continue;
             }

@@ -123,7 +123,7 @@ TEST_CASE("close() releases the files held by open handles and unlocks the direc
     CHECK(thrown_by([&] { ++pair; }) == Errc::closed);
     CHECK(again.get("a").value() == "new");
     CHECK(!again.get("1").value());
-    CHECK(again.verify());
+    CHECK(again.verify().has_value());
 }
 
 TEST_CASE("a store may be closed from a scan visitor or an update function") {

@@ -110,7 +110,7 @@ TEST_CASE("an imported store has the collections, older schemas, TTLs and unknow
     world.clock().advance(40min);
     users.put({3, "ann"}).value(); // the index entry has expired with its row
     CHECK(users.verify().value() == 2);
-    CHECK(store.verify());
+    CHECK(store.verify().has_value());
 }
 
 TEST_CASE("an imported store opens with the composition of the original and accepts writes") {

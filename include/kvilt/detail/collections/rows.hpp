@@ -127,7 +127,7 @@ protected:
     }
     template <class EncodeKey>
     auto fetch_from_ring(EncodeKey encode_key) const {
-        using Returned = OwningResult<Fetched<Value>>;
+        using Returned = Answer<Fetched<Value>>;
         if (!backend_.is_open()) return Returned(detail::handle_is_closed());
         const auto key = encode_key();
         if (!key) return Returned();

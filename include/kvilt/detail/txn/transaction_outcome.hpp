@@ -103,12 +103,10 @@ template <class T>
 inline constexpr bool is_bool_like<std::optional<T>> = true;
 
 // The return type of transact(). It is an Answer if the value is bool-like, so that it cannot be confused with the
-// success of the call. It is an OwningResult if the value is a container, so that a range-based for loop over it is
-// safe. Otherwise it is just `Outcome`.
+// success of the call, or a container, so that a range-based for loop over it is safe. An Answer stays an Answer.
 template <class Returned, class Outcome = typename OutcomeOf<Returned>::type, class T = typename Outcome::value_type>
-using TransactResult = std::conditional_t<is_bool_like<T>, Answer<T, typename Outcome::error_type>,
-                                          std::conditional_t<std::same_as<Returned, OwningResult<T>> || IsContainer<T>,
-                                                             OwningResult<T, typename Outcome::error_type>, Outcome>>;
+using TransactResult = std::conditional_t<is_bool_like<T> || IsContainer<T> || std::same_as<Returned, Answer<T>>,
+                                          Answer<T, typename Outcome::error_type>, Outcome>;
 
 // Converts the function's return value to the return type of transact().
 template <class Outcome, class T>

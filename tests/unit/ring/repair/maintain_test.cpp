@@ -131,7 +131,7 @@ private:
             store_->cluster().cut(NodeId{node}, NodeId{(node + 1) % nodes});
         } else if (chance < 96) {
             store_->cluster().heal_all();
-        } else if (problems(*store_) == "" && store_->verify()) {
+        } else if (problems(*store_) == "" && store_->verify().has_value()) {
             if (chance % 2 == 0 && flip_bits(node)) return;
             store_->cluster().crash(NodeId{node}).value();
             ring::lose_disk(*world_, "ring/node-" + std::to_string(node));

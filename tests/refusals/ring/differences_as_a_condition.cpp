@@ -1,0 +1,6 @@
+// expect: kvilt: testing this result as a bool is ambiguous
+#include <kvilt/ring/presets.hpp>
+
+using Differences = decltype(std::declval<kvilt::presets::Cassandra&>().cluster().differences());
+
+bool refused(const Differences& differences) { return !differences; }
