@@ -3,7 +3,6 @@
 // unless the test is about the difference. See docs/decisions/0064-separate-compilation.md.
 #pragma once
 
-#include <kvilt/expiry.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/with_history.hpp>

@@ -8,7 +8,7 @@
 using namespace kvilt;
 using namespace std::chrono_literals;
 
-using Sessions = assemble<partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::ExpiringLastWriteWins<>>;
+using Sessions = assemble<partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
 int main() {
     Sessions sessions{{.partition = {.nodes = 3}}};

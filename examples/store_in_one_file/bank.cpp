@@ -1,7 +1,6 @@
 // The only file that instantiates a store. To change the policies, you edit and recompile just this file.
 #include "bank.hpp"
 
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 
 // Like the default store, but its WAL calls write() instead of memory-mapping its files.

@@ -3,9 +3,9 @@
 #pragma once
 
 #include <kvilt/backup.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/art.hpp>
+#include <kvilt/store.hpp>
 
 #include "store.hpp"
 #include "stored_partition.hpp"

@@ -5,7 +5,6 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/database/handle.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>

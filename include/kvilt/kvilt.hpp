@@ -15,7 +15,6 @@
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
 #include <kvilt/database.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>

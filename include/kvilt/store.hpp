@@ -5,6 +5,7 @@
 
 #include <kvilt/compose/assemble.hpp>
 #include <kvilt/compose/composition.hpp>
+#include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/detail/engine/engine.hpp>

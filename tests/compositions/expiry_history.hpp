@@ -3,7 +3,6 @@
 #pragma once
 
 #include <kvilt/detail/backend/clock_shift.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>

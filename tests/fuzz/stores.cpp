@@ -2,7 +2,6 @@
 
 #include <kvilt/backup.hpp>
 #include <kvilt/changes.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/salvage.hpp>
 #include <kvilt/testing/memory_world.hpp>

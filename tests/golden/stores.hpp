@@ -3,7 +3,6 @@
 
 #include <kvilt/codec/key_codec.hpp>
 #include <kvilt/codec/value_codec.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/hash.hpp>

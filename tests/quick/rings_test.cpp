@@ -1,5 +1,4 @@
 // Smoke tests for every replicated preset, replication policy and ring conflict policy, plus a short ring simulation.
-#include <kvilt/expiry.hpp>
 #include <kvilt/ring/crdt.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 #include <kvilt/ring/presets.hpp>
@@ -58,9 +57,8 @@ TEST_CASE("conflict::Version lets one of two conditional writes win") {
     CHECK(store.get("counter").value() == "1");
 }
 
-TEST_CASE("conflict::ExpiringLastWriteWins hides a value once its TTL has passed") {
-    using Sessions =
-        assemble<log::Written, partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::ExpiringLastWriteWins<>>;
+TEST_CASE("conflict::LastWriteWins hides a value once its TTL has passed") {
+    using Sessions = assemble<log::Written, partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
     MemoryWorld world;
     auto store = Sessions::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();
     store.put("session", "token", {.expires_in = 1s}).value();

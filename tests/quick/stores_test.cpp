@@ -1,5 +1,4 @@
 // Smoke tests that use every unreplicated policy and preset at least once, plus a short crash simulation.
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/log/with_history.hpp>
 #include <kvilt/memtable/reference.hpp>

@@ -1,7 +1,6 @@
 // Simulates power loss and process crashes while values expire, and sets the clock back before reopening the store.
 // Neither an expired value nor a value that it replaced may reappear.
 #include <kvilt/detail/backend/clock_shift.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 
 #include "../compositions/matrix.hpp"

@@ -1,7 +1,7 @@
 // The durable LSM store for many threads, with values that expire.
-#include <kvilt/expiry.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/art.hpp>
+#include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
 
 #include "../collections.hpp"

@@ -76,8 +76,7 @@ struct WriteStamp {
 ///
 /// **Policies with TTLs** (`Capability::expires`)
 ///
-/// - `PutOptions` holds the options of a put, and has `sync`, `has_deadline()` and `deadline(Deadline now)`.
-/// - `ttl(Deadline deadline, Deadline now)` converts a deadline to the remaining TTL.
+/// `ttl(Deadline deadline, Deadline now)` converts a deadline to the remaining TTL.
 ///
 /// If `stamp_bytes` is 0, the stamp is the deadline itself, and the policy also defines `Options::clock` and
 /// `system_clock()`, which supply the time for in-memory stores. Otherwise the policy must satisfy

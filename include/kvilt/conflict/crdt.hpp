@@ -5,7 +5,6 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/conflict/vector_clock.hpp>
-#include <kvilt/core/consistency_level.hpp>
 #include <kvilt/detail/conflict/crdt_parts.hpp>
 
 #include <algorithm>
@@ -40,17 +39,14 @@ struct Crdt : VectorClock<> {
     static constexpr Capabilities provides{};
 
     /// Turns a plain `put()`, which would overwrite other nodes' updates, into a compile-time error.
-    struct PutOptions {
+    struct PutCheck {
         /// Fails to compile, with a message that points to Counters and Sets.
         template <class None = void>
-        PutOptions() {
+        PutCheck() {
             static_assert(!std::is_void_v<None>,
                           "kvilt: a store with conflict::Crdt holds counters and sets, and a plain put would overwrite "
                           "concurrent updates. Include <kvilt/ring/crdt.hpp> and use kvilt::Counters or kvilt::Sets.");
         }
-        std::string context{};                               ///< Unused; mirrors RingWriteOptions::context.
-        ConsistencyLevel level = ConsistencyLevel::standard; ///< Unused; mirrors RingWriteOptions::level.
-        bool sync = false;                                   ///< Unused; mirrors RingWriteOptions::sync.
     };
 
     // ---- Operations, which are passed as the value of a write

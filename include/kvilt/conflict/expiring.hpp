@@ -1,4 +1,4 @@
-// The conflict policy that adds TTLs to an unreplicated store. Include <kvilt/expiry.hpp> to use it.
+// The conflict policy that adds TTLs to an unreplicated store.
 // See docs/policies/conflict.md and docs/formats/stamps.md.
 #pragma once
 
@@ -7,7 +7,7 @@
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/storage/deadline.hpp>
-#include <kvilt/core/ttl_options.hpp>
+#include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/env/posix_clock.hpp>
 
 #include <algorithm>
@@ -29,7 +29,7 @@ struct ExpiringOptions {
 ///
 /// A value that is written with a TTL or an expiry time reads as absent once its deadline has passed, and its space is
 /// reclaimed automatically. The deadline takes 8 bytes per record; values without one have no overhead. On a ring
-/// without leaders, use conflict::ExpiringLastWriteWins or conflict::VectorClock instead. A ring with leaders always
+/// without leaders, use conflict::LastWriteWins or conflict::VectorClock instead. A ring with leaders always
 /// supports TTLs, and treats this policy as conflict::Overwrite.
 struct Expiring {
     /// Selects the clock for an in-memory store.
@@ -53,9 +53,6 @@ struct Expiring {
     static constexpr std::size_t stamp_bytes = 0;
     /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
-
-    /// The options of a put, which include the TTL.
-    using PutOptions = ExpiringWriteOptions;
 
     /// Returns the clock that an in-memory store uses if ExpiringOptions::clock is null.
     static const Clock& system_clock() {

@@ -6,6 +6,8 @@
 
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/core/hybrid_clock.hpp>
+#include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
 #include <compare>
@@ -18,7 +20,11 @@ namespace kvilt::conflict {
 /// writes are concurrent, **one of them is silently lost even though it was acknowledged**. If that is not acceptable,
 /// use conflict::VectorClock or conflict::Crdt.
 ///
-/// The stamp layout is `u64 time | u32 node | u8 flags`, where flag 1 marks a tombstone.
+/// A value can have a time to live (TTL). The first node that finds it expired replaces it with a tombstone that has
+/// the same timestamp. Every node generates an identical tombstone, which wins over the value, so an expired value
+/// never reappears, even if the nodes' clocks disagree.
+///
+/// The stamp layout is `u64 time | u32 node | u64 deadline (optional) | u8 flags`, where flag 1 marks a tombstone.
 ///
 /// Source: R. H. Thomas, "A Majority Consensus Approach to Concurrency Control for Multiple Copy Databases", 1979.
 ///
@@ -35,16 +41,18 @@ struct LastWriteWins {
     static constexpr std::string_view name = "conflict::LastWriteWins";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "last_write_wins/1";
-    /// Writes are totally ordered, so reads never return siblings.
-    static constexpr Capabilities provides{Capability::total_order};
+    /// Writes are totally ordered, so reads never return siblings. Values can have a TTL.
+    static constexpr Capabilities provides{Capability::total_order, Capability::expires};
     /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
     /// Any two cells have a clear winner.
     static constexpr bool total_order = true;
-    /// The size of the stamp in each record, in bytes.
+    /// The size of the stamp in each record, in bytes. A deadline adds 8.
     static constexpr std::size_t stamp_bytes = 13;
     /// The coordinator can stamp a write without reading the current value.
     static constexpr bool needs_current_value = false;
+    /// A ring marks its manifest before it stores the first TTL, because releases up to 0.15 cannot read deadlines.
+    static constexpr bool marks_first_ttl = true;
 
     /// Checks the options of the clock.
     /// @retval Errc::invalid_option `drift_max` is negative or more than 24 hours.
@@ -76,14 +84,34 @@ struct LastWriteWins {
     /// Returns the node that stamped the write.
     static NodeId node(const Cell& cell) noexcept { return {coding::load<std::uint32_t>(cell.stamp.data() + 8)}; }
 
-    /// Returns whether `cell` has a valid stamp and value.
+    /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept { return ttl_until(deadline, now); }
+
+    /// Returns the deadline of `cell`, or `no_deadline` if it never expires.
+    static Deadline deadline(const Cell& cell) noexcept {
+        return cell.stamp.size() == stamp_bytes ? no_deadline
+                                                : coding::load<Deadline>(cell.stamp.data() + deadline_offset);
+    }
+
+    /// Returns the tombstone that replaces `cell` after its deadline. The result points into `scratch`.
+    static Cell expired(const Cell& cell, Deadline /*now*/, std::string& scratch) {
+        KVILT_ASSERT(cell.stamp.size() >= stamp_bytes);
+        scratch.assign(cell.stamp.substr(0, deadline_offset));
+        scratch.push_back('\1');
+        return {Kind::put, scratch, {}};
+    }
+
+    /// Returns whether `cell` has a valid stamp and value. Only cells with a value may carry a deadline.
     static bool well_formed(const Cell& cell) noexcept {
-        if (cell.kind != Kind::put || cell.stamp.size() != stamp_bytes) return false;
+        if (cell.kind != Kind::put) return false;
+        if (cell.stamp.size() != stamp_bytes &&
+            (cell.stamp.size() != stamp_bytes + sizeof(Deadline) || erased(cell) || deadline(cell) == no_deadline))
+            return false;
         const auto flags = static_cast<std::uint8_t>(cell.stamp.back());
         return flags == 0 ? cell.value.size() <= value_bytes_max : flags == 1 && cell.value.empty();
     }
 
-    /// Stamps a write with the time and node in `by`. The result points into `scratch` and `value`.
+    /// Stamps a write with the time, node and deadline in `by`. The result points into `scratch` and `value`.
     /// @retval Errc::invalid_argument `context` is not empty.
     static Result<Cell> write(const Cell*, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
                               std::string& scratch) {
@@ -97,17 +125,22 @@ struct LastWriteWins {
             stamp[12] = erases ? '\1' : '\0';
             return bytes;
         });
+        if (by.deadline != no_deadline && !erases) scratch.insert(deadline_offset, DeadlineStamp(by.deadline).bytes());
         return Cell{Kind::put, scratch, erases ? Bytes() : value};
     }
 
 private:
+    static constexpr std::size_t deadline_offset = stamp_bytes - 1;
+
     static bool erased(const Cell& cell) noexcept { return cell.stamp.back() != 0; }
 
     static std::strong_ordering compare(const Cell& a, const Cell& b) noexcept {
         if (const auto order = time(a) <=> time(b); order != 0) return order;
         if (const auto order = node(a) <=> node(b); order != 0) return order;
         if (const auto order = erased(a) <=> erased(b); order != 0) return order;
-        return a.value <=> b.value;
+        if (const auto order = a.value <=> b.value; order != 0) return order;
+        // Only a faulty clock can produce cells that differ in nothing but their deadlines.
+        return deadline(a) == deadline(b) ? std::strong_ordering::equal : a.stamp <=> b.stamp;
     }
 };
 

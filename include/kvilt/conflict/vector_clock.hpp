@@ -5,7 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/conflict/concept.hpp>
-#include <kvilt/core/ring_ttl_options.hpp>
+#include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/conflict/vector_clock_join.hpp>
 
 #include <optional>
@@ -72,8 +72,6 @@ struct VectorClock {
     /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 
-    /// The options of a put, which include the TTL.
-    using PutOptions = ExpiringRingWriteOptions;
     /// A ring marks its manifest before it stores the first TTL, because releases up to 0.11 cannot read deadlines.
     static constexpr bool marks_first_ttl = true;
 

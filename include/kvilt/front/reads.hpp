@@ -219,8 +219,8 @@ public:
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<RemainingTtl> ttl(KeyView key, Level level = {}) const {
         constexpr bool expires = Provides<detail::BackendIn<Self>, Capability::expires>;
-        static_assert(expires, "kvilt: this store does not support TTLs. Include <kvilt/expiry.hpp> and add "
-                               "conflict::Expiring. A ring needs conflict::ExpiringLastWriteWins, "
+        static_assert(expires, "kvilt: this store does not support TTLs. Add "
+                               "conflict::Expiring. A ring needs conflict::LastWriteWins, "
                                "conflict::VectorClock or replication::LeaderFollower.");
         KVILT_TRY(check_readable(key));
         if constexpr (expires) return backend().ttl(key, read_at(level));

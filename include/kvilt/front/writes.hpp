@@ -26,7 +26,7 @@ namespace kvilt {
 /// policies do not support is a compile-time error; docs/design/backend.md lists the requirements of each.
 ///
 /// With `{.sync = true}`, a write is durable against power loss by the time the call returns, and a call that
-/// finds nothing to write still syncs (see WriteOptions::sync). Inside a transaction, writes are buffered, `sync`
+/// finds nothing to write still syncs (see BasicWriteOptions::sync). Inside a transaction, writes are buffered, `sync`
 /// applies to the commit, and any write error also fails the commit.
 ///
 /// **Common write errors.** Any write can fail with the following codes:

@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/table/expiring_retention.hpp>
 #include <kvilt/detail/table/tables.hpp>
 #include <kvilt/env/posix.hpp> // the default environment
 #include <kvilt/table/filter_locator.hpp>
@@ -49,8 +50,13 @@ struct LsmOf {
     static Result<void> validate(const Options& options) { return check_options(options); }
 
     /// The set of SSTables of one engine. TablePolicy describes its operations.
-    template <ThreadsTag Threads, class Retention = table::Retention>
+    template <ThreadsTag Threads>
     using Tables = table::Tables<Compaction, Filter, Compression, Reads, Threads, Retention>;
+
+    /// The set of SSTables of an engine with TTLs, whose flushes and compactions treat expired records as tombstones.
+    template <ThreadsTag Threads, class ReadPoints>
+    using ExpiringTables =
+        table::Tables<Compaction, Filter, Compression, Reads, Threads, ExpiringRetention<ReadPoints>>;
 };
 
 namespace detail {

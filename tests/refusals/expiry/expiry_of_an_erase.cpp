@@ -1,5 +1,5 @@
 // expect: kvilt: this write cannot have a TTL
-#include <kvilt/expiry.hpp>
+#include <kvilt/store.hpp>
 
 using namespace kvilt;
 

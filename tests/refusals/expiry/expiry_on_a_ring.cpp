@@ -1,5 +1,4 @@
 // expect: kvilt: these policies do not support TTLs on replicated data
-#include <kvilt/expiry.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/ring.hpp>
 

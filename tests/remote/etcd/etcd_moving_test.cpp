@@ -2,7 +2,6 @@
 #include <kvilt/copy.hpp>
 #include <kvilt/dual_store.hpp>
 #include <kvilt/etcd.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 

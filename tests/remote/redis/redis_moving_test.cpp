@@ -1,7 +1,6 @@
 // Migrates a busy store to a Redis Cluster and back. KVILT_MOVED_PAIRS sets the number of entries.
 #include <kvilt/copy.hpp>
 #include <kvilt/dual_store.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/redis.hpp>

@@ -1,12 +1,12 @@
 // Simulates TTLs on rings with clock skew. Once a read has seen a value expire, no later read may return it.
-#include <kvilt/conflict/expiring_last_write_wins.hpp>
+#include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/version.hpp>
 
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
-using Conflict = conflict::ExpiringLastWriteWins<>;
+using Conflict = conflict::LastWriteWins<>;
 using Linear = ring::Of<Conflict, replication::Quorum<3, 2, 2, Mode::linearizable>>;
 using Strict = ring::Of<Conflict, replication::Quorum<3, 2, 2>>;
 using Siblings = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>;

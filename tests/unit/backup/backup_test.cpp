@@ -1,6 +1,6 @@
 // Checks that backups restore the captured state, share unchanged files, and survive crashes and corruption.
 #include <kvilt/backup.hpp>
-#include <kvilt/expiry.hpp>
+#include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
@@ -63,7 +63,7 @@ Content restored(Backups& backups, MemoryWorld& world, std::uint64_t number, con
 }
 
 void check_refused(const auto& result, Errc code, const std::string& part) {
-    REQUIRE_FALSE(result);
+    REQUIRE_FALSE(result.has_value());
     CHECK(result.error() == code);
     CHECK_MESSAGE(result.error().message().find(part) != std::string::npos, result.error().message());
 }

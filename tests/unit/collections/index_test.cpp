@@ -1,6 +1,5 @@
 // Tests secondary indexes: queries, building and dropping, and verify().
 #include <kvilt/env/manual_clock.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>

@@ -2,7 +2,7 @@
 #include <kvilt/codec/descending.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
 #include <kvilt/env/manual_clock.hpp>
-#include <kvilt/expiry.hpp>
+#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/transaction.hpp>
 

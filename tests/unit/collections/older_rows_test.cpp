@@ -1,5 +1,4 @@
 // Tests maps whose rows were written with older schemas.
-#include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>

@@ -1,8 +1,8 @@
 // Tests AutoIncrement and insert(), and update_and_get().
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/env/manual_clock.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>
+#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/transaction.hpp>
 

@@ -3,7 +3,6 @@
 #include <kvilt/changes.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/dual_store.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>

@@ -1,6 +1,5 @@
 // Enumerates all combinations of policies and counts the valid ones twice: with the library's rules and with an
 // independent hand-written function.
-#include <kvilt/conflict/expiring_last_write_wins.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
@@ -137,12 +136,10 @@ ReplicationCase with_leader(bool orders) {
 const std::vector<ReplicationCase> replication_cases{
     {facts_of<replication::None>() | facts_of<conflict::Overwrite>(), false, true, true, false},
     {facts_of<replication::None>() | facts_of<conflict::LastWriteWins<>>(), false, false, true, false},
-    {facts_of<replication::None>() | facts_of<conflict::ExpiringLastWriteWins<>>(), false, false, true, false},
     {facts_of<replication::None>() | facts_of<conflict::Version>(), false, false, true, false},
     {facts_of<replication::None>() | facts_of<conflict::VectorClock<>>(), false, false, true, false},
     quorum<2, 2, Mode::strict, conflict::Overwrite>(false, true),
     quorum<2, 2, Mode::strict, conflict::LastWriteWins<>>(true, true),
-    quorum<2, 2, Mode::strict, conflict::ExpiringLastWriteWins<>>(true, true),
     quorum<2, 2, Mode::strict, conflict::Expiring>(false, true),
     quorum<2, 2, Mode::strict, conflict::Version>(false, true),
     quorum<2, 2, Mode::strict, unsafe::LeaderlessVersion>(true, true),
@@ -162,7 +159,6 @@ const std::vector<ReplicationCase> replication_cases{
     with_leader<Ack::majority, conflict::Expiring>(true),
     with_leader<Ack::majority, conflict::Version>(true),
     with_leader<Ack::majority, conflict::LastWriteWins<>>(false),
-    with_leader<Ack::majority, conflict::ExpiringLastWriteWins<>>(false),
     with_leader<Ack::all, conflict::VectorClock<>>(false),
     with_leader<Ack::async, conflict::Overwrite>(true),
     with_leader<Ack::async, conflict::Version>(true),

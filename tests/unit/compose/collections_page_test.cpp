@@ -3,7 +3,6 @@
 // the others in tests/refusals/.
 #include <kvilt/conflict/crdt.hpp>
 #include <kvilt/conflict/expiring.hpp>
-#include <kvilt/conflict/expiring_last_write_wins.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/detail/compose/rules.hpp>
@@ -69,7 +68,6 @@ TEST_CASE("the collections page lists which map and table operations each store 
     const Facts overwrite = facts_of<conflict::Overwrite>();
     const Facts expiring = facts_of<conflict::Expiring>();
     const Facts last_write = facts_of<conflict::LastWriteWins<>>();
-    const Facts expiring_last_write = facts_of<conflict::ExpiringLastWriteWins<>>();
     const Facts crdts = facts_of<conflict::Crdt>();
     const StoreKind kinds[] = {
         {"single engine", parts_of<Art, log::Mapped, Single, replication::None>(), overwrite, expiring},
@@ -80,7 +78,7 @@ TEST_CASE("the collections page lists which map and table operations each store 
          parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::None>(), overwrite, expiring},
         {"sharded with any other partition policy", parts_of<Art, log::Mapped, Ring<>, replication::None>(), overwrite,
          expiring},
-        {"replicated", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write, expiring_last_write},
+        {"replicated", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write, last_write},
         {"replicated with `conflict::Crdt`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), crdts, crdts,
          true},
     };

@@ -1,8 +1,8 @@
 // Scans remember ranges of erased keys so that later scans can skip them. These tests check that this lowers the cost
 // of scans without changing their results.
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>
+#include <kvilt/store.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

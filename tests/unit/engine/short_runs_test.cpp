@@ -1,6 +1,5 @@
 // Tests stores used by short-lived processes, which open the store, write a little, and then close it or die.
 #include <kvilt/changes.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

@@ -1,5 +1,4 @@
 // Tests TTLs in sharded stores, whose shards share one expiry clock.
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>

@@ -1,7 +1,6 @@
 // Tests TTLs: the write options, space reclamation, and the effect on the on-disk format.
 #include <kvilt/core/commit.hpp>
 #include <kvilt/default_store.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
@@ -444,7 +443,7 @@ TEST_CASE("a TTL or an expiry time of any unit saturates instead of overflowing"
         CHECK(options.deadline(now) <= now);
     CHECK(Options{.expires_in = Real(0.3)}.deadline(now) == now + 300'000);
     CHECK(Options{.expires_in = 2'000ns}.deadline(now) == now + 2);
-    CHECK(ExpiringRingWriteOptions{.expires_in = seconds::max()}.deadline(now) == no_deadline);
+    CHECK(BasicWriteOptions<true, true>{.expires_in = seconds::max()}.deadline(now) == no_deadline);
     CHECK(Timeout(seconds::max()) == 100 * 365 * 24h);
 
     ManualClock clock;

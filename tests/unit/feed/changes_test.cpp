@@ -1,7 +1,6 @@
 // Tests the change feed. See also tests/simulation/kill_changes_test.cpp.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>

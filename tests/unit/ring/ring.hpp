@@ -58,8 +58,6 @@ using Siblings = assemble<memtable::Art<>, log::Written, table::None, partition:
                           replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
 // Keeps concurrent values, and fallback nodes take the writes of replicas that are down.
 using Sloppy = Of<replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
-// Its values have TTLs.
-using Expiring = Of<replication::Quorum<3, 2, 2>, conflict::ExpiringLastWriteWins<>>;
 
 // Merges siblings into the sorted set of their characters.
 struct UniteCharacters {

@@ -1,6 +1,6 @@
 // Runs the conformance suite on each kind of ring and on ring clients.
-#include <kvilt/expiry.hpp>
 #include <kvilt/ring/session.hpp>
+#include <kvilt/store.hpp>
 
 #include "../../conformance/conformance.hpp"
 #include "ring.hpp"
@@ -11,14 +11,14 @@ using conformance::Operation;
 namespace {
 
 template <template <class> class Client>
-struct OfClient : conformance::Fixture<ring::Expiring, Client<detail::RingOf<ring::Expiring>>> {
+struct OfClient : conformance::Fixture<ring::Slotted, Client<detail::RingOf<ring::Slotted>>> {
     using OfClient::Fixture::Fixture;
     static constexpr bool holds_collections = false;
 
     auto& writer() { return client; }
     const auto& reader() { return client; }
 
-    Client<detail::RingOf<ring::Expiring>> client{this->store.via(NodeId{1})};
+    Client<detail::RingOf<ring::Slotted>> client{this->store.via(NodeId{1})};
 };
 
 // `holes` are those that other rings do not have.
@@ -40,7 +40,7 @@ const conformance::Hole no_compare_and_set{Operation::compare_and_set, conforman
 } // namespace
 
 TEST_CASE("a ring with last-write-wins passes the conformance suite") {
-    test_ring<conformance::OfStore<ring::Expiring>>("`Store`: ring, last write wins", {no_compare_and_set});
+    test_ring<conformance::OfStore<ring::Slotted>>("`Store`: ring, last write wins", {no_compare_and_set});
 }
 
 TEST_CASE("a ring with vector clocks passes the conformance suite") {

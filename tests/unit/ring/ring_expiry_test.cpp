@@ -1,15 +1,15 @@
 // Tests TTLs on a ring.
 #include <kvilt/copy.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/ring/session.hpp>
+#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 
 #include "ring.hpp"
 
 using namespace kvilt;
 using namespace std::chrono_literals;
-using Ring = ring::Expiring;
+using Ring = ring::Slotted;
 
 namespace {
 

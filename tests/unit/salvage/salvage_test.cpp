@@ -2,9 +2,9 @@
 // that salvage() recovers all intact data.
 #include <kvilt/backup.hpp>
 #include <kvilt/copy.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/salvage.hpp>
+#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

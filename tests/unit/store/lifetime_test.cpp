@@ -2,7 +2,6 @@
 // use-after-free bugs, which AddressSanitizer reports. dual_store_test.cpp covers rings, remote stores and DualStore.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>

@@ -1,6 +1,5 @@
 // Tests copying one store to another while the source changes and machines fail.
 #include <kvilt/copy.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>

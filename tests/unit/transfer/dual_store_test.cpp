@@ -3,7 +3,6 @@
 #include <kvilt/database.hpp>
 #include <kvilt/dual_store.hpp>
 #include <kvilt/env/manual_clock.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/remote/store.hpp>
@@ -478,7 +477,7 @@ TEST_CASE("a value that expires while it is being copied from a ring does not lo
     MemoryWorld world;
     Environment environment = world.environment();
     environment.clock = &ticking;
-    auto from = ring::Expiring::open("ring", {.partition = {.nodes = 3}}, environment).value();
+    auto from = ring::Slotted::open("ring", {.partition = {.nodes = 3}}, environment).value();
     constexpr int attempts = 100;
     int present = 0;
     for (int n = 1; n <= attempts; ++n) { // the value expires at each step of the read in turn

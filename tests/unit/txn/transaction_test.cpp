@@ -1,6 +1,5 @@
 // Tests the reads, writes and retries of transactions.
 #include <kvilt/env/manual_clock.hpp>
-#include <kvilt/expiry.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>

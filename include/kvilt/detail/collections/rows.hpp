@@ -144,7 +144,7 @@ protected:
     Result<RemainingTtl> ttl_of(const std::optional<Key>& key) const {
         static_assert(S::template has<Capability::expires>,
                       "kvilt: this store does not support TTLs: add the policy conflict::Expiring. A ring needs "
-                      "conflict::ExpiringLastWriteWins, conflict::VectorClock or replication::LeaderFollower.");
+                      "conflict::LastWriteWins, conflict::VectorClock or replication::LeaderFollower.");
         if (!key) return RemainingTtl();
         KVILT_TRY_ASSIGN(left, backend_->ttl(*key, at_.at()));
         if (!left) KVILT_TRY(check_exists());

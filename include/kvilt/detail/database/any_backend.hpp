@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/backend/backend.hpp>
-#include <kvilt/core/ttl_options.hpp>
+#include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/catalogue_place.hpp>
 #include <kvilt/detail/backend/write_count.hpp>
 

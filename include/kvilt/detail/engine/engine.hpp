@@ -12,6 +12,7 @@
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
+#include <kvilt/detail/engine/expiry/expiry.hpp>
 #include <kvilt/detail/engine/read/memtable_size.hpp>
 #include <kvilt/detail/engine/read/reader.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
@@ -38,17 +39,6 @@ enum class SyncBy : std::uint8_t { commit, caller };
 template <class Local>
 class OptimisticCommit;
 
-// The engine's TTL component. This primary template is empty. The real one is a specialization in
-// detail/engine/expiry/expiry.hpp, so that stores without TTLs do not have to compile it.
-template <class P>
-class Expiry {
-public:
-    static constexpr bool supplied = false;
-    using PutOptions = WriteOptions;
-
-    Expiry(State<P>&, Writer<P>&, MaintenanceScheduler<P>&) noexcept {}
-};
-
 // Implements the Backend concept (docs/design/backend.md). Thread-safe under threads::Many.
 template <class P>
 class Engine {
@@ -57,9 +47,9 @@ class Engine {
 public:
     using Policies = P;
     using Pin = typename Epochs<typename P::Threads>::Pin;
-    using ReadPoint = typename SnapshotsOf<P>::type::Mark;
+    using ReadPoint = typename SnapshotsOf<P>::Mark;
     using ScanCursor = Scan<P>;
-    using PutOptions = typename Expiry<P>::PutOptions;
+    using PutOptions = BasicWriteOptions<expires, false>;
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     using Transaction = detail::TransactionBackend<Engine>;
@@ -568,7 +558,7 @@ public:
     State<P>& state() noexcept { return *state_; }
     Writer<P>& writer() noexcept { return writer_; }
     MaintenanceScheduler<P>& maintenance() noexcept { return maintenance_; }
-    Expiry<P>& expiry() noexcept { return expiry_; }
+    ExpiryOf<P>& expiry() noexcept { return expiry_; }
 
     KVILT_EXCLUDES(writer_lock)
     Result<void> sync_to(LogPosition end)
@@ -933,7 +923,7 @@ private:
     Writer<P> writer_;
     MaintenanceScheduler<P> maintenance_;
     Reader<P> reader_;
-    [[no_unique_address]] Expiry<P> expiry_; // destroyed first: its timer uses the other members
+    [[no_unique_address]] ExpiryOf<P> expiry_; // destroyed first: its timer uses the other members
 };
 
 } // namespace kvilt::engine

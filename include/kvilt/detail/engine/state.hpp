@@ -6,6 +6,7 @@
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
+#include <kvilt/detail/engine/expiry/expiring_snapshots.hpp>
 #include <kvilt/detail/engine/health.hpp>
 #include <kvilt/detail/engine/policies.hpp>
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
@@ -55,10 +56,19 @@ struct TablesOf {
     using type = Absent;
 };
 template <class P>
-    requires(P::tables && !P::expires) // with TTLs, <kvilt/expiry.hpp> provides the specialization
+    requires(P::tables && !P::expires)
 struct TablesOf<P> {
     using type = typename P::Table::template Tables<typename P::Threads>;
 };
+template <class P>
+    requires(P::tables && P::expires)
+struct TablesOf<P> {
+    using type = typename P::Table::template ExpiringTables<typename P::Threads, ExpiringReadPoints>;
+};
+
+template <class P>
+using SnapshotsOf =
+    std::conditional_t<P::expires, ExpiringSnapshots<typename P::Threads>, Snapshots<typename P::Threads>>;
 
 template <class P>
 struct VersionOf {
@@ -192,8 +202,8 @@ struct State {
     std::shared_ptr<void> collections_in_use{};
     Health<Threads> health{};
     [[no_unique_address]] mutable typename MonitorOf<P>::type monitor{};
-    typename MonitoredSnapshotsOf<P, typename SnapshotsOf<P>::type>::type snapshots{};
-    EmptyRanges<Threads, typename SnapshotsOf<P>::type> empty_ranges{snapshots};
+    typename MonitoredSnapshotsOf<P, SnapshotsOf<P>>::type snapshots{};
+    EmptyRanges<Threads, SnapshotsOf<P>> empty_ranges{snapshots};
     Counters<Threads> counters{};
 
     std::unique_ptr<typename P::Log> log{};

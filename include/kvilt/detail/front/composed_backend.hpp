@@ -21,12 +21,9 @@ struct ReplicationNeedsRingHeader {
 template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
 struct ComposedBackend : ReplicationNeedsRingHeader<Replication::kind> {
     using EnginePolicies = engine::EnginePolicies<MemTable, Log, Table, Conflict>;
-    static_assert(!EnginePolicies::expires || Replication::kind != ReplicationKind::none ||
-                      engine::Expiry<EnginePolicies>::supplied,
-                  "kvilt: a store with TTLs needs an additional header: #include <kvilt/expiry.hpp>");
     using type = std::conditional_t<Partition::provides.has(Capability::sharded),
                                     cluster::Router<EnginePolicies, Partition>, engine::Engine<EnginePolicies>>;
-    using Options = typename engine::Expiry<EnginePolicies>::PutOptions;
+    using Options = BasicWriteOptions<EnginePolicies::expires, false>;
     using Put = Result<void>;
 };
 

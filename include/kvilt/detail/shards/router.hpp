@@ -34,11 +34,11 @@ class Router final : private engine::ShardGroup {
 public:
     using Policies = P;
     using Engine = engine::Engine<P>;
-    using ReadPoint = std::vector<typename engine::SnapshotsOf<P>::type::Mark>; // one per shard
+    using ReadPoint = std::vector<typename engine::SnapshotsOf<P>::Mark>; // one per shard
     using Map = typename Partition::Map;
     using ScanCursor = std::conditional_t<scatters<Partition>, MergedScan<P>, ConcatenatedScan<P>>;
     using StoreDirectory = engine::StoreDirectoryOf<P>;
-    using PutOptions = typename engine::Expiry<P>::PutOptions;
+    using PutOptions = BasicWriteOptions<P::expires, false>;
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     using ShardCursor = engine::Scan<P>;

@@ -4,6 +4,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/core/write_options.hpp>
 #include <kvilt/testing/laws/conflict_harness.hpp>
 
 #include <functional>
@@ -97,14 +98,11 @@ std::string check_triple(const Cell& a, const Cell& b, const Cell& c) {
 
 template <ConflictPolicy C>
 std::string check_deadlines() {
-    using PutOptions = typename C::PutOptions;
     for (const Deadline now : {Deadline{1}, Deadline{1'700'000'000'000'000}}) {
-        if (PutOptions{}.has_deadline() || PutOptions{}.deadline(now) != no_deadline)
-            return "a write with default options has a deadline";
         if (C::ttl(no_deadline, now) <= C::ttl(now + 1'000'000'000'000'000, now))
             return "ttl() is not longest for a value that never expires";
         for (const Deadline left : {Deadline{0}, Deadline{1}, Deadline{3'600'000'000}}) {
-            const PutOptions options{.expires_in = C::ttl(now + left, now)};
+            const ExpiringWriteOptions options{.expires_in = C::ttl(now + left, now)};
             if (!options.has_deadline() || options.deadline(now) != now + left)
                 return "rewriting a value with its remaining TTL changes its deadline";
         }

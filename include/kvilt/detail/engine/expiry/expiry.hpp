@@ -1,11 +1,11 @@
 // The engine's TTL component. It starts and persists the clock, and reclaims the space of expired records even when the
-// store is idle. Include <kvilt/expiry.hpp> rather than this file.
+// store is idle.
 // docs/decisions/0031-expired-records-are-tombstones.md
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
-#include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
 #include <kvilt/detail/engine/expiry/expiring_snapshots.hpp>
 #include <kvilt/detail/engine/expiry/expiry_sweeper.hpp>
 #include <kvilt/detail/engine/gc/cleaning_sizes.hpp>
@@ -17,12 +17,6 @@
 #include <utility>
 
 namespace kvilt::engine {
-
-template <class P>
-    requires P::expires
-struct SnapshotsOf<P> {
-    using type = ExpiringSnapshots<typename P::Threads>;
-};
 
 // TTL expiry. A record stores its deadline in its stamp, and nothing is written when that deadline passes. Instead,
 // reads, flushes, compactions and the cleaner all ask ExpiringSnapshots whether the record has expired.
@@ -38,15 +32,11 @@ struct SnapshotsOf<P> {
 // 7. An engine with a worker thread checks for expired records once a second. In a log-only store without a worker,
 //    writers sweep in proportion to the bytes that they write.
 template <class P>
-    requires P::expires
-class Expiry<P> {
+class Expiry {
     using Clock = ExpiryClock<typename P::Threads>;
     static constexpr bool has_timer = MaintenanceScheduler<P>::has_worker;
 
 public:
-    static constexpr bool supplied = true;
-    using PutOptions = typename P::Conflict::PutOptions;
-
     // Creates the clock that all engines opened with `options` will share. An in-memory store does not need enable().
     static void add_clock(EngineOptions<P>& options) {
         const auto* const chosen = options.expiry.chosen.clock;
@@ -203,5 +193,13 @@ private:
     typename P::Threads::template Atomic<std::size_t> owed_bytes_{0};
     std::unique_ptr<Worker> timer_{}; // destroyed first
 };
+
+// Takes the place of Expiry in an engine without TTLs.
+struct NoExpiry {
+    explicit NoExpiry(const auto&...) noexcept {}
+};
+
+template <class P>
+using ExpiryOf = std::conditional_t<P::expires, Expiry<P>, NoExpiry>;
 
 } // namespace kvilt::engine

@@ -24,7 +24,7 @@ namespace kvilt::engine {
 template <class P>
 class Scan : public detail::CursorBase<Scan<P>> {
 public:
-    using Mark = typename SnapshotsOf<P>::type::Mark;
+    using Mark = typename SnapshotsOf<P>::Mark;
 
     // Reads at `at`, which must be a registered snapshot, or at a new snapshot if `at` is empty.
     Scan(State<P>& state, Range&& range, std::optional<Mark> at, KeySpace rows = KeySpace::all)
@@ -107,10 +107,10 @@ public:
 private:
     friend detail::CursorBase<Scan>;
     using Direction = detail::Direction;
-    using Ranges = EmptyRanges<typename P::Threads, typename SnapshotsOf<P>::type>;
+    using Ranges = EmptyRanges<typename P::Threads, SnapshotsOf<P>>;
     using Source = typename ScanSourceOf<P>::type;
 
-    Moment moment() const noexcept { return SnapshotsOf<P>::type::moment_of(at_); }
+    Moment moment() const noexcept { return SnapshotsOf<P>::moment_of(at_); }
 
     static unsigned first_byte(Bytes key) noexcept { return static_cast<unsigned char>(key.front()); }
 

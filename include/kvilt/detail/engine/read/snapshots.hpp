@@ -121,12 +121,6 @@ private:
     std::vector<Sequence> live_ KVILT_GUARDED_BY(mutex_); // sorted
 };
 
-// Selects the engine's snapshot registry. <kvilt/expiry.hpp> specializes this for stores with TTLs.
-template <class P>
-struct SnapshotsOf {
-    using type = Snapshots<typename P::Threads>;
-};
-
 KVILT_PRECOMPILED(Snapshots<threads::One>);
 KVILT_PRECOMPILED(Snapshots<threads::Many>);
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
-#include <kvilt/core/ring_ttl_options.hpp>
+#include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/ring/leader/position.hpp>
 #include <kvilt/replication/concept.hpp>
 
@@ -31,7 +31,6 @@ struct LeaderOrder {
     static constexpr bool needs_current_value = compares;
     static Result<void> validate(const Options& options) { return C::validate(options); }
 
-    using PutOptions = ExpiringRingWriteOptions;
     static constexpr bool marks_first_ttl = true;
     static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept { return ttl_until(deadline, now); }
     static Deadline deadline(const Cell& cell) noexcept {

@@ -125,10 +125,10 @@ public:
         for (const auto& [key, operations] : simulation.clients().histories()) {
             if constexpr (RingClients<Ring>::siblings)
                 check_siblings(simulation, key, with_expiries(operations), verdict);
-            else if constexpr (has_deadlines<typename Ring::Conflict>)
-                check_register(key, with_expiries(registers_of(operations)), verdict);
             else if constexpr (sites_of<typename Ring::Replication> > 1)
                 check_sites(key, registers_of(operations), simulation.options().lost_site, verdict);
+            else if constexpr (has_deadlines<typename Ring::Conflict>)
+                check_register(key, with_expiries(registers_of(operations)), verdict);
             else
                 check_register(key, registers_of(operations), verdict);
         }

@@ -1,4 +1,4 @@
-#include <kvilt/conflict/expiring_last_write_wins.hpp>
+#include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
@@ -8,7 +8,7 @@
 using namespace kvilt;
 using laws::OwnedCell;
 using laws::same_cell;
-using Lww = conflict::ExpiringLastWriteWins<>;
+using Lww = conflict::LastWriteWins<>;
 
 namespace {
 
@@ -30,7 +30,7 @@ struct Returns : Lww {
 
 } // namespace
 
-TEST_CASE("the stamps of ExpiringLastWriteWins are as documented in docs/formats/stamps.md") {
+TEST_CASE("the stamps of LastWriteWins are as documented in docs/formats/stamps.md") {
     const WriteStamp by{.node = {3}, .time = 0x0102030405060708};
     const OwnedCell put = stamped(by, 0x1112131415161718, "v");
     CHECK(put.stamp == std::string("\x08\x07\x06\x05\x04\x03\x02\x01\x03\0\0\0"
@@ -67,7 +67,7 @@ TEST_CASE("malformed stamps with deadlines are rejected") {
     CHECK(Lww::write(nullptr, "context", {}, Kind::put, "v", scratch).error() == Errc::invalid_argument);
 }
 
-TEST_CASE("ExpiringLastWriteWins satisfies the laws") {
+TEST_CASE("LastWriteWins satisfies the laws") {
     for_each_seed(fewer_if_sanitized(12), [](std::uint64_t seed) {
         const std::string wrong = laws::check_conflict<Lww>(seed);
         CHECK_MESSAGE(wrong == "", replay(seed));
