@@ -85,7 +85,8 @@ struct TableStats {
 ///
 /// In addition to the members of Policy, a table policy defines the constant `present`. If `present` is true, it also
 /// defines a class template `Tables<Threads>` with the members listed below. `Tables::Version` is an immutable set of
-/// sorted runs, and a reader must hold an epoch pin while it uses one.
+/// sorted runs, and a reader must hold an epoch pin while it uses one. A store with conflict::Expiring uses
+/// `ExpiringTables<Threads, ReadPoints>` instead, as table::Lsm defines it.
 ///
 /// **Opening**
 ///

@@ -53,7 +53,8 @@ Reclaimed reclaim(S& store) {
 
 bool has_ttl_marker(MemoryWorld& world) {
     const auto manifest = engine::Manifest::read(world.environment(), "ring").value();
-    return engine::has_format(manifest.state().formats, engine::expiry_format);
+    return engine::has_format(manifest.state().formats, engine::expiry_format) ||
+           engine::is_expiring_lww(manifest.state().formats);
 }
 
 } // namespace
@@ -270,7 +271,8 @@ TEST_CASE("maintain() finds an expired value that only a node that was down has"
 
 // ---- the format marker
 
-TEST_CASE_TEMPLATE("the first TTL marks the ring so that older releases refuse it", S, ring::Leaders, ring::Siblings) {
+TEST_CASE_TEMPLATE("the first TTL marks the ring so that older releases refuse it", S, Ring, ring::Leaders,
+                   ring::Siblings) {
     MemoryWorld world;
     auto store = open_ring<S>(world);
     store.put("stays", "value", {.expires_in = forever}).value();

@@ -277,7 +277,8 @@ TEST_CASE("collections and TTLs migrate with the entries even to and from a ring
     CHECK(!orders.get("bob", 8).value());
 
     Ring other = open_ring(world, "other");
-    CHECK(copy(sorted, other).error() == Errc::incompatible); // this ring has no TTLs
+    copy(sorted, other).value();
+    CHECK(other.ttl("key").value().value() != forever);
     Sorted tables;
     Orders::open(tables, "orders").value().put({"eve", 9, 5}).value();
     Map<int, std::string>::open(tables, "names").value().put(1, "one").value();

@@ -553,6 +553,22 @@ public:
         return segments > 2 && state_->log->disk_bytes() <= segments * segment_bytes;
     }
 
+    // ---- the TTL marker of a node in a last-write-wins ring: see expiring_lww_format
+
+    // Must be called before the engine serves requests.
+    bool opened_as_expiring_lww() const noexcept { return engine::is_expiring_lww(state_->options.formats); }
+
+    // The mark is durable on return. Does nothing in an engine with another conflict format.
+    Result<void> mark_as_expiring_lww() {
+        if constexpr (P::on_disk) {
+            KVILT_TRY(state_->health.check_writable());
+            const detail::MutexLock lock(state_->maintainer);
+            ManifestState next = state_->manifest().state();
+            if (engine::mark_expiring_lww(next.formats)) return state_->manifest().rewrite(std::move(next));
+        }
+        return {};
+    }
+
     // ---- internals, for use only in detail/engine/ and detail/shards/ (enforced by tests/tidy)
 
     State<P>& state() noexcept { return *state_; }

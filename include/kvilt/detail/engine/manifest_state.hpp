@@ -26,6 +26,16 @@ inline constexpr const char* range_tombstone_format = "range tombstones";
 
 KVILT_DECL bool has_format(const Formats& formats, const char* slot) noexcept;
 
+// The conflict format of a last-write-wins ring, before and after its first deadline. It cannot use expiry_format,
+// which releases that would misread its deadlines accept on every ring.
+inline constexpr const char* lww_format = "last_write_wins/1";
+inline constexpr const char* expiring_lww_format = "expiring_last_write_wins/1";
+
+KVILT_DECL bool is_expiring_lww(const Formats& formats) noexcept;
+
+// Replaces lww_format with expiring_lww_format. Returns false if `formats` does not contain it.
+KVILT_DECL bool mark_expiring_lww(Formats& formats);
+
 KVILT_DECL std::string manifest_name(std::uint32_t number);
 
 // Returns the contents of CURRENT: the manifest's name, a space, the name's XXH3 as 16 hex digits, and a newline.

@@ -9,6 +9,21 @@ KVILT_DECL bool has_format(const Formats& formats, const char* slot) noexcept {
     return std::any_of(formats.begin(), formats.end(), [slot](const auto& one) { return one.first == slot; });
 }
 
+KVILT_DECL bool is_expiring_lww(const Formats& formats) noexcept {
+    for (const auto& [slot, format] : formats)
+        if (format == expiring_lww_format) return true;
+    return false;
+}
+
+KVILT_DECL bool mark_expiring_lww(Formats& formats) {
+    for (auto& [slot, format] : formats)
+        if (format == lww_format) {
+            format = expiring_lww_format;
+            return true;
+        }
+    return false;
+}
+
 KVILT_DECL std::string manifest_name(std::uint32_t number) {
     std::string digits = std::to_string(number);
     return "manifest-" + std::string(digits.size() < 6 ? 6 - digits.size() : 0, '0') + digits;

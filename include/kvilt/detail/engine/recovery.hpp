@@ -107,6 +107,7 @@ private:
         for (std::size_t at = formats.size(); at-- > always;)
             if (!known || !has_format(disk().manifest->state().formats, formats[at].first.c_str()))
                 formats.erase(formats.begin() + static_cast<std::ptrdiff_t>(at));
+        if (known && is_expiring_lww(disk().manifest->state().formats)) mark_expiring_lww(formats);
         if (known) return {};
         is_new_store_ = true;
         auto made = Manifest::create(disk().environment, disk().directory, {.formats = state_->options.formats});

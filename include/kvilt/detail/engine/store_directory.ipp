@@ -43,8 +43,9 @@ KVILT_DECL bool StoreDirectory::was_replaced(const FileSystem& live) const {
     return held ? *held != *now : held.error() == Errc::not_found;
 }
 
-KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, const Formats& wanted) {
+KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, Formats wanted) {
     const Formats& stored = disk.manifest->state().formats;
+    if (is_expiring_lww(stored)) mark_expiring_lww(wanted);
     const auto format_in = [](const Formats& formats, const std::string& slot) -> std::string {
         for (const auto& [name, format] : formats)
             if (name == slot) return "\"" + format + "\"";

@@ -16,7 +16,7 @@ inline constexpr bool marks_first_ttl = has_deadlines<C> && requires { requires 
 
 // Until a ring stores its first deadline, its requests skip all TTL work and its files stay readable by older releases.
 //
-// 1. The `expiry` marker is durable in the ring's manifest before in_use() becomes true.
+// 1. The TTL marker is durable in the ring's manifest before in_use() becomes true.
 // 2. in_use() becomes true before the first cell with a deadline is sent, and never becomes false again.
 // 3. Each node repeats the marker in its metadata, so that the ring can restore it if its own directory is lost.
 // 4. A deadline is noted after its write has finished. A sweep that resets the earliest deadline therefore either finds
@@ -39,12 +39,15 @@ public:
         return {};
     }
 
-    // Copies the marker from a node's metadata to this object, or the reverse, if only one of them has it.
-    template <class Metadata>
-    Result<void> share_marker(Metadata& metadata) {
-        KVILT_TRY_ASSIGN(marked, metadata.read("expiry"));
-        if (marked != 0) set_in_use();
-        return marked == 0 && in_use() ? metadata.write("expiry", 1) : Result<void>{};
+    // Copies the marker from a node to this object, or the reverse, if only one of them has it. Unless in_use(), the
+    // node must not have started yet.
+    template <class Node>
+    Result<void> share_marker(Node& node) {
+        KVILT_TRY_ASSIGN(marked, node.metadata().read("expiry"));
+        if (!in_use() && (marked != 0 || node.engine().opened_as_expiring_lww())) set_in_use();
+        if (marked != 0 || !in_use()) return {};
+        KVILT_TRY(node.engine().mark_as_expiring_lww());
+        return node.metadata().write("expiry", 1);
     }
 
     // Held while enable() rewrites the ring's manifest. Lock it after the operator's mutex.

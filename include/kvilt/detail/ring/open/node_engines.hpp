@@ -85,7 +85,8 @@ public:
     // Whether the ring's manifest records that values may have TTLs.
     bool has_ttl_marker() const noexcept {
         if constexpr (P::on_disk)
-            return disk_.manifest && engine::has_format(disk_.manifest->state().formats, engine::expiry_format);
+            return disk_.manifest && (engine::has_format(disk_.manifest->state().formats, engine::expiry_format) ||
+                                      engine::is_expiring_lww(disk_.manifest->state().formats));
         return false;
     }
     // Durably marks the ring's manifest, so that releases that would ignore its deadlines refuse to open it.
@@ -93,7 +94,7 @@ public:
         if constexpr (P::on_disk) {
             if (has_ttl_marker()) return {};
             engine::ManifestState marked = disk_.manifest->state();
-            marked.formats.emplace_back(engine::expiry_format, "1");
+            if (!engine::mark_expiring_lww(marked.formats)) marked.formats.emplace_back(engine::expiry_format, "1");
             return disk_.manifest->rewrite(std::move(marked));
         }
         return {};

@@ -220,7 +220,7 @@ public:
             if constexpr (isolates_disks<Ring>)
                 if (nodes_.supervisor() != nullptr && isolated_disk_of(member.engine()).measure().stalled_us > 100'000)
                     return {};
-            return cluster_.ttl_state().share_marker(member.metadata());
+            return cluster_.ttl_state().share_marker(member);
         });
     }
 
@@ -308,7 +308,7 @@ private:
     }
     Result<std::unique_ptr<Node>> prepare_member(NodeId node, std::unique_ptr<Engine> engine) {
         KVILT_TRY_ASSIGN(member, Node::prepare(node, std::move(engine), cluster_.context()));
-        if constexpr (marks_first_ttl<C>) KVILT_TRY(cluster_.ttl_state().share_marker(member->metadata()));
+        if constexpr (marks_first_ttl<C>) KVILT_TRY(cluster_.ttl_state().share_marker(*member));
         if (member->metadata().fence_epoch() < cluster_.front_coordinator().fence_epoch())
             KVILT_TRY(member->enter_fence_epoch(cluster_.front_coordinator().fence_epoch()));
         return member;
