@@ -185,7 +185,7 @@ public:
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         if constexpr (marks_first_ttl<C>)
             if (request.deadline != no_deadline && !ttl_state_.in_use()) {
-                KVILT_TRY(ttl_state_.enable(opening_));
+                ttl_state_.enable(opening_);
                 if (nodes_.supervisor() == nullptr)
                     lifecycle().share_ttl_marker(); // otherwise the scheduler waits for the disks
             }

@@ -16,9 +16,11 @@ inline constexpr bool marks_first_ttl = has_deadlines<C> && requires { requires 
 
 // Until a ring stores its first deadline, its requests skip all TTL work and its files stay readable by older releases.
 //
-// 1. The TTL marker is durable in the ring's manifest before in_use() becomes true.
+// 1. The TTL marker is durable in the ring's manifest before in_use() becomes true, unless its disk has failed.
 // 2. in_use() becomes true before the first cell with a deadline is sent, and never becomes false again.
-// 3. Each node repeats the marker in its metadata, so that the ring can restore it if its own directory is lost.
+// 3. Once in_use(), a node logs the marker in its metadata before it stores a client's write. The marker is therefore
+// as
+//    durable as the first deadline, and the ring restores its manifest from it.
 // 4. A deadline is noted after its write has finished. A sweep that resets the earliest deadline therefore either finds
 //    the value or sees the note.
 //
@@ -29,14 +31,13 @@ public:
     bool in_use() const noexcept { return in_use_.load(std::memory_order_acquire); }
     void set_in_use() noexcept { in_use_.store(true, std::memory_order_release); }
 
-    // Call this before each write with a deadline. `opener` is a NodeOpener.
+    // Call this before the first write with a deadline. `opener` is a NodeOpener.
     template <class Opener>
-    Result<void> enable(Opener& opener) {
-        if (in_use()) return {};
+    void enable(Opener& opener) {
         const std::lock_guard lock(manifest_mutex_);
-        KVILT_TRY(opener.add_ttl_marker());
+        if (in_use()) return;
+        (void)opener.add_ttl_marker(); // no single disk may fail the write: see invariant 3
         set_in_use();
-        return {};
     }
 
     // Copies the marker from a node to this object, or the reverse, if only one of them has it. Unless in_use(), the
@@ -45,9 +46,9 @@ public:
     Result<void> share_marker(Node& node) {
         KVILT_TRY_ASSIGN(marked, node.metadata().read("expiry"));
         if (!in_use() && (marked != 0 || node.engine().opened_as_expiring_lww())) set_in_use();
-        if (marked != 0 || !in_use()) return {};
+        if (marked == 2 || !in_use()) return {};
         KVILT_TRY(node.engine().mark_as_expiring_lww());
-        return node.metadata().write("expiry", 1);
+        return node.metadata().set_ttl_marker(2);
     }
 
     // Held while enable() rewrites the ring's manifest. Lock it after the operator's mutex.

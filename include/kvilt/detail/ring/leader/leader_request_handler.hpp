@@ -69,6 +69,8 @@ public:
         }
         Message reply = reply_to(request);
         auto served = base_.admit(request);
+        if (base_.lacks_ttl_marker() && served && base_.is_write(request)) [[unlikely]]
+            served = metadata_.set_ttl_marker();
         if (served) served = dispatch(request, reply, sink);
         if (served) return;
         base_.count_failed_write(request, served.error());

@@ -27,7 +27,8 @@ namespace kvilt::cluster {
 //   received      the version of the last moves whose data this node has received completely: see NodeMembers
 //   compared      the time of the last full anti-entropy round, in microseconds since 1970
 //   checked       the time of this node's last complete scrub
-//   expiry        1 if the ring has ever stored a value with a TTL: see TtlState
+//   expiry        1 if the ring has ever stored a value with a TTL, and 2 once the node's manifest is up to date
+//                 as well: see TtlState
 //   whole         1 if the node has all keys that it replicates. An unfinished rebuild leaves no such record, and the
 //                 node must then not serve requests
 //
@@ -47,6 +48,8 @@ public:
         KVILT_TRY_ASSIGN(time, read("time"));
         fence_epoch_.store(fence_epoch);
         time_.store(time);
+        KVILT_TRY_ASSIGN(expiry, read("expiry"));
+        has_ttl_marker_.store(expiry != 0);
         KVILT_TRY_ASSIGN(closed, read("closed"));
         closed_cleanly_ = P::on_disk && closed == 1;
         KVILT_TRY_ASSIGN(ended, read("ended"));
@@ -104,6 +107,13 @@ public:
     }
     // Makes everything that was written before durable as well.
     Result<void> set_complete() { return write_durably("whole", 1); }
+
+    bool has_ttl_marker() const noexcept { return has_ttl_marker_.load(std::memory_order_acquire); }
+    [[gnu::noinline]] Result<void> set_ttl_marker(std::uint64_t value = 1) {
+        KVILT_TRY(write("expiry", value));
+        has_ttl_marker_.store(true, std::memory_order_release);
+        return {};
+    }
 
     std::uint32_t incarnation() const noexcept { return incarnation_; }
     // Returns the incarnation for a stamp that extends the stored cell. Call under the engine's writer lock. It changes
@@ -250,6 +260,7 @@ private:
     typename P::Threads::template Atomic<std::uint64_t> fallback_incarnation_max_{0};
     typename P::Threads::template Atomic<std::uint64_t> fence_epoch_{0};
     typename P::Threads::template Atomic<std::uint64_t> time_{0};
+    typename P::Threads::template Atomic<bool> has_ttl_marker_{false};
     [[no_unique_address]] typename P::Threads::Mutex mutex_{};
 };
 

@@ -42,11 +42,17 @@ public:
         return rejection_reason(request);
     }
 
-    void count_failed_write(const Message& request, const Error& error) noexcept {
+    // Returns whether this node must call NodeMetadata::set_ttl_marker() before it stores a write: see TtlState.
+    [[gnu::always_inline]] bool lacks_ttl_marker() const noexcept {
+        return marks_first_ttl<C> && P::on_disk && coordinator_.uses_ttls() && !metadata_.has_ttl_marker();
+    }
+    static bool is_write(const Message& request) noexcept {
         const MessageKind kind = request.kind;
-        const bool writes =
-            kind == MessageKind::write || kind == MessageKind::update || kind == MessageKind::append_write;
-        if (!writes || !is_failed_write(error)) return;
+        return kind == MessageKind::write || kind == MessageKind::update || kind == MessageKind::append_write;
+    }
+
+    void count_failed_write(const Message& request, const Error& error) noexcept {
+        if (!is_write(request) || !is_failed_write(error)) return;
         failed_writes_.fetch_add(1);
         if (error.os_code != 0 && replica_store_.engine().healthy()) failed_at_.store(metadata_.writes());
         coordinator_.note_storage_failure();
@@ -158,6 +164,8 @@ private:
     [[gnu::always_inline]] Result<void> write(const HintKey& to, const Cell& cell, const Message& request) {
         KVILT_TRY(check_stamp<C>(cell));
         KVILT_TRY(coordinator_.observe(C::time(cell)));
+        if (lacks_ttl_marker()) [[unlikely]]
+            KVILT_TRY(metadata_.set_ttl_marker());
         const bool must_sync = P::durable && request.sync;
         if (to.node != no_node && to.node != coordinator_.self())
             return hints_.store_hint(to, cell, coordinator_.wall_us(), must_sync, sync_by(request));
@@ -174,6 +182,8 @@ private:
     Result<void> update(const Message& request, Message& reply, ReplySink& sink) {
         if (lacks_data(request)) [[unlikely]]
             return still_receiving_error();
+        if (lacks_ttl_marker()) [[unlikely]]
+            KVILT_TRY(metadata_.set_ttl_marker());
         if constexpr (C::needs_current_value && P::Threads::many && P::on_disk)
             if (request.dry_run) [[unlikely]] {
                 constexpr std::size_t new_stamp_bytes = 64;
