@@ -77,7 +77,9 @@ Result<void> restore(const std::string& directory, const std::string& backups, s
     const std::string done = "restored backup " + std::to_string(restored.number);
     const auto store = Store::open(directory);
     if (!store && store.error() == Errc::incompatible) { // restore() has already verified every file
-        std::cout << done << "; the tool cannot read this kind of store, so open it from your program\n";
+        std::cout << done << " and verified its files\n";
+        for (const kvilt::NodeId node : restored.lost_nodes)
+            std::cout << "node " << node.number << " is damaged in the backup: rebuild() it from your program\n";
         return {};
     }
     if (!store) return std::unexpected(store.error());

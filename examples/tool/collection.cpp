@@ -16,7 +16,7 @@ bool is_table(const Collection& collection) { return collection.kind == "table";
 namespace catalogue = kvilt::collections;
 
 // Also reads the catalogue of kvilt 0.6.0, which remains authoritative until it has been fully imported.
-kvilt::Result<std::vector<catalogue::CatalogueEntry>> entries_of(const Store& store) {
+kvilt::Result<std::vector<catalogue::CatalogueEntry>> entries_of(const StoreReader& store) {
     std::vector<catalogue::CatalogueEntry> entries;
     const std::string key(kvilt::map_catalogue_key);
     if (const auto found = store.scan(kvilt::between(key, key)); found->next()) {
@@ -41,7 +41,7 @@ kvilt::Result<std::vector<catalogue::CatalogueEntry>> entries_of(const Store& st
 
 } // namespace
 
-kvilt::Result<std::vector<Collection>> Collection::all_of(const Store& store) {
+kvilt::Result<std::vector<Collection>> Collection::all_of(const StoreReader& store) {
     KVILT_TRY_ASSIGN(entries, entries_of(store));
     std::vector<Collection> all;
     for (catalogue::CatalogueEntry& entry : entries) {
@@ -78,7 +78,7 @@ kvilt::Result<std::vector<Collection>> Collection::all_of(const Store& store) {
     return all;
 }
 
-kvilt::Result<Collection> Collection::find(const Store& store, const std::string& name) {
+kvilt::Result<Collection> Collection::find(const StoreReader& store, const std::string& name) {
     KVILT_TRY_ASSIGN(all, all_of(store));
     std::string names;
     for (Collection& one : all) {

@@ -30,10 +30,10 @@ struct StoredRow {
 class Collection {
 public:
     // Returns all collections in the store, sorted by name.
-    static kvilt::Result<std::vector<Collection>> all_of(const Store& store);
+    static kvilt::Result<std::vector<Collection>> all_of(const StoreReader& store);
 
     // Fails with Errc::not_found if no collection has this name.
-    static kvilt::Result<Collection> find(const Store& store, const std::string& name);
+    static kvilt::Result<Collection> find(const StoreReader& store, const std::string& name);
 
     std::string name{};
     std::string kind{}; // "map" or "table"

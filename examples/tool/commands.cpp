@@ -16,17 +16,16 @@ namespace tool {
 namespace {
 
 using kvilt::Bytes;
-using kvilt::Cell;
 using kvilt::Errc;
 using kvilt::Range;
 using kvilt::Result;
 
-// Calls visit(key, cell) for each entry, stopping if it returns false or an error.
+// Calls visit(key, entry) for each entry, stopping if it returns false or an error.
 template <class Visit>
-Result<void> for_each(const Store& store, Range range, Visit visit) {
+Result<void> for_each(const StoreReader& store, Range range, Visit visit) {
     const auto cursor = store.scan(std::move(range));
     while (cursor->next()) {
-        KVILT_TRY_ASSIGN(more, Result<bool>(visit(cursor->key(), cursor->cell())));
+        KVILT_TRY_ASSIGN(more, Result<bool>(visit(cursor->key(), *cursor)));
         if (!more) return {};
     }
     return cursor->status();
@@ -34,27 +33,29 @@ Result<void> for_each(const Store& store, Range range, Visit visit) {
 
 // Visits the store's raw keys, skipping the range that is reserved for maps and tables.
 template <class Visit>
-Result<void> for_each_own(const Store& store, const Visit& visit) {
+Result<void> for_each_own(const StoreReader& store, const Visit& visit) {
     bool more = true;
-    const auto visit_more = [&](Bytes key, const Cell& cell) { return more = visit(key, cell); };
+    const auto visit_more = [&](Bytes key, const Cursor& entry) { return more = visit(key, entry); };
     KVILT_TRY(for_each(store, {.to = std::string(kvilt::row_marker)}, visit_more));
     if (more) KVILT_TRY(for_each(store, {.from = std::string(kvilt::rows_end)}, visit_more));
     return {};
 }
 
-void print_row(std::string json, const Cell& cell) {
-    const kvilt::Deadline deadline = kvilt::DeadlineStamp::read(cell);
+void print_row(std::string json, const Cursor& entry) {
+    const kvilt::Deadline deadline = kvilt::DeadlineStamp::read(entry.cell());
     if (deadline != kvilt::no_deadline && json.ends_with('}'))
         json.insert(json.size() - 1, ",\"" + std::string(expiry_field) + "\":" + std::to_string(deadline));
+    if (entry.siblings() > 1 && json.ends_with('}'))
+        json.insert(json.size() - 1, ",\"@siblings\":" + std::to_string(entry.siblings()));
     std::cout << json << '\n';
 }
 
-void print_pair(Bytes key, const Cell& cell) {
+void print_pair(Bytes key, const Cursor& entry) {
     std::string line = "{\"key\":";
     append_json_string(line, key);
     line += ",\"value\":";
-    append_json_string(line, cell.value);
-    print_row(line + '}', cell);
+    append_json_string(line, entry.value());
+    print_row(line + '}', entry);
 }
 
 struct Size {
@@ -68,10 +69,10 @@ struct Size {
     }
 };
 
-Result<Size> size_of(const Store& store, const std::string& prefix) {
+Result<Size> size_of(const StoreReader& store, const std::string& prefix) {
     Size size;
-    KVILT_TRY(
-        for_each(store, kvilt::prefix(prefix), [&](Bytes key, const Cell& cell) { return size.add(key, cell.value); }));
+    KVILT_TRY(for_each(store, kvilt::prefix(prefix),
+                       [&](Bytes key, const Cursor& entry) { return size.add(key, entry.value()); }));
     return size;
 }
 
@@ -83,7 +84,7 @@ std::unexpected<kvilt::Error> damaged_index(const Collection& table, const Index
 }
 
 // Checks that every index has its entries for this row, and adds their number to `expected`.
-Result<void> verify_entries(const Store& store, const Collection& table, const std::string& row,
+Result<void> verify_entries(const StoreReader& store, const Collection& table, const std::string& row,
                             std::vector<std::uint64_t>& expected) {
     const auto json = Json::parse(row);
     KVILT_TRY_ASSIGN(stored, table.read(json.value()));
@@ -100,14 +101,14 @@ Result<void> verify_entries(const Store& store, const Collection& table, const s
 }
 
 // Returns the number of rows.
-Result<std::uint64_t> verify_rows(const Store& store, const Collection& collection) {
+Result<std::uint64_t> verify_rows(const StoreReader& store, const Collection& collection) {
     const bool with_indexes = !collection.indexes.empty() && collection.knows_indexes();
     std::uint64_t rows = 0;
     std::vector<std::uint64_t> expected(collection.indexes.size());
     Progress progress;
-    const auto check = [&](Bytes key, const Cell& cell) -> Result<bool> {
+    const auto check = [&](Bytes key, const Cursor& entry) -> Result<bool> {
         progress.count(++rows);
-        KVILT_TRY_ASSIGN(row, collection.show(key, cell.value));
+        KVILT_TRY_ASSIGN(row, collection.show(key, entry.value()));
         if (with_indexes) KVILT_TRY(verify_entries(store, collection, row, expected));
         return true;
     };
@@ -141,15 +142,23 @@ std::uint64_t wal_bytes(const std::string& directory, std::size_t shards) {
 
 } // namespace
 
-Result<void> info(const std::string& directory) {
-    KVILT_TRY_ASSIGN(store, Store::open(directory));
+Result<void> info(const Source& source) {
+    KVILT_TRY_ASSIGN(store, StoreReader::open(source));
+    std::uint64_t wal = wal_bytes(source.directory, store->shards());
+    for (const NodeInfo& node : store->nodes()) {
+        wal += wal_bytes(node.directory, 0);
+        std::cout << std::left << std::setw(16) << node.name
+                  << (node.problem.empty() ? node.directory + " (" + std::to_string(node.hints) + " hints)"
+                                           : "unreadable: " + node.problem)
+                  << '\n';
+    }
     KVILT_TRY_ASSIGN(collections, Collection::all_of(*store));
     const auto tables = std::count_if(collections.begin(), collections.end(),
                                       [](const Collection& one) { return one.kind == "table"; });
     const DiskUse use = store->disk_use();
     std::cout << "maps            " << collections.size() - static_cast<std::size_t>(tables) << "\ntables          "
-              << tables << "\nWAL             " << wal_bytes(directory, store->shards()) << " bytes\nSSTables        "
-              << use.tables << " (" << use.table_bytes << " bytes)\n";
+              << tables << "\nWAL             " << wal << " bytes\nSSTables        " << use.tables << " ("
+              << use.table_bytes << " bytes)\n";
     if (store->shards() > 0) std::cout << "shards          " << store->shards() << '\n';
     if (use.cut_bytes > 0)
         std::cout << "torn write      " << use.cut_bytes << " bytes at the end of the WAL, left by a crash\n";
@@ -160,8 +169,8 @@ Result<void> info(const std::string& directory) {
     return {};
 }
 
-Result<void> list(const std::string& directory) {
-    KVILT_TRY_ASSIGN(store, Store::open(directory));
+Result<void> list(const Source& source) {
+    KVILT_TRY_ASSIGN(store, StoreReader::open(source));
     KVILT_TRY_ASSIGN(collections, Collection::all_of(*store));
     for (const Collection& one : collections) {
         std::cout << one.kind << ' ' << one.name << "\n    key    " << one.key << "\n    value  " << one.value << '\n';
@@ -172,21 +181,21 @@ Result<void> list(const std::string& directory) {
     return {};
 }
 
-Result<void> get(const std::string& directory, const std::string& collection, const std::string& key) {
-    KVILT_TRY_ASSIGN(store, Store::open(directory));
+Result<void> get(const Source& source, const std::string& collection, const std::string& key) {
+    KVILT_TRY_ASSIGN(store, StoreReader::open(source));
     bool found = false;
     if (collection == own_keys) {
         if (kvilt::is_row_key(key)) return kvilt::refuse_row_key();
-        KVILT_TRY(for_each(*store, kvilt::between(key, key), [&](Bytes stored, const Cell& cell) {
-            print_pair(stored, cell);
+        KVILT_TRY(for_each(*store, kvilt::between(key, key), [&](Bytes stored, const Cursor& entry) {
+            print_pair(stored, entry);
             return found = true;
         }));
     } else {
         KVILT_TRY_ASSIGN(rows, Collection::find(*store, collection));
         KVILT_TRY_ASSIGN(range, rows.range_of(key));
-        KVILT_TRY(for_each(*store, std::move(range), [&](Bytes stored, const Cell& cell) -> Result<bool> {
-            KVILT_TRY_ASSIGN(text, rows.show(stored, cell.value));
-            print_row(std::move(text), cell);
+        KVILT_TRY(for_each(*store, std::move(range), [&](Bytes stored, const Cursor& entry) -> Result<bool> {
+            KVILT_TRY_ASSIGN(text, rows.show(stored, entry.value()));
+            print_row(std::move(text), entry);
             return found = true;
         }));
     }
@@ -194,26 +203,26 @@ Result<void> get(const std::string& directory, const std::string& collection, co
     return kvilt::failure(Errc::not_found, "get", "key not found: " + key);
 }
 
-Result<void> scan(const std::string& directory, const std::string& collection, std::uint64_t rows_max) {
-    KVILT_TRY_ASSIGN(store, Store::open(directory));
+Result<void> scan(const Source& source, const std::string& collection, std::uint64_t rows_max) {
+    KVILT_TRY_ASSIGN(store, StoreReader::open(source));
     std::uint64_t left = rows_max;
     if (collection == own_keys)
-        return for_each_own(*store, [&](Bytes key, const Cell& cell) {
+        return for_each_own(*store, [&](Bytes key, const Cursor& entry) {
             if (left == 0) return false;
-            print_pair(key, cell);
+            print_pair(key, entry);
             return --left > 0;
         });
     KVILT_TRY_ASSIGN(rows, Collection::find(*store, collection));
-    return for_each(*store, kvilt::prefix(rows.prefix), [&](Bytes key, const Cell& cell) -> Result<bool> {
+    return for_each(*store, kvilt::prefix(rows.prefix), [&](Bytes key, const Cursor& entry) -> Result<bool> {
         if (left == 0) return false;
-        KVILT_TRY_ASSIGN(text, rows.show(key, cell.value));
-        print_row(std::move(text), cell);
+        KVILT_TRY_ASSIGN(text, rows.show(key, entry.value()));
+        print_row(std::move(text), entry);
         return --left > 0;
     });
 }
 
-Result<void> verify(const std::string& directory) {
-    KVILT_TRY_ASSIGN(store, Store::open(directory));
+Result<void> verify(const Source& source) {
+    KVILT_TRY_ASSIGN(store, StoreReader::open(source));
     KVILT_TRY_ASSIGN(bytes, store->verify());
     KVILT_TRY_ASSIGN(collections, Collection::all_of(*store));
     std::uint64_t rows = 0;
@@ -225,8 +234,8 @@ Result<void> verify(const std::string& directory) {
     return {};
 }
 
-Result<void> stats(const std::string& directory) {
-    KVILT_TRY_ASSIGN(store, Store::open(directory));
+Result<void> stats(const Source& source) {
+    KVILT_TRY_ASSIGN(store, StoreReader::open(source));
     KVILT_TRY_ASSIGN(collections, Collection::all_of(*store));
     std::cout << std::left << std::setw(40) << "" << std::right << std::setw(12) << "rows" << std::setw(16) << "bytes"
               << '\n';
@@ -239,7 +248,7 @@ Result<void> stats(const std::string& directory) {
         }
     }
     Size own;
-    KVILT_TRY(for_each_own(*store, [&](Bytes key, const Cell& cell) { return own.add(key, cell.value); }));
+    KVILT_TRY(for_each_own(*store, [&](Bytes key, const Cursor& entry) { return own.add(key, entry.value()); }));
     print_size("- (raw keys)", own);
     return {};
 }

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/result.hpp>
 
+#include "source.hpp"
 #include <cstdint>
 #include <string>
 
@@ -11,17 +12,17 @@ namespace tool {
 // The collection name that selects the store's raw keys, which do not belong to any map or table.
 inline constexpr const char* own_keys = "-";
 
-kvilt::Result<void> info(const std::string& store);
-kvilt::Result<void> list(const std::string& store);
+kvilt::Result<void> info(const Source& source);
+kvilt::Result<void> list(const Source& source);
 // Fails with Errc::not_found if the row does not exist.
-kvilt::Result<void> get(const std::string& store, const std::string& collection, const std::string& key);
-kvilt::Result<void> scan(const std::string& store, const std::string& collection, std::uint64_t rows_max);
-kvilt::Result<void> verify(const std::string& store);
-kvilt::Result<void> stats(const std::string& store);
+kvilt::Result<void> get(const Source& source, const std::string& collection, const std::string& key);
+kvilt::Result<void> scan(const Source& source, const std::string& collection, std::uint64_t rows_max);
+kvilt::Result<void> verify(const Source& source);
+kvilt::Result<void> stats(const Source& source);
 // Reads one row per line from standard input, in the format that scan() prints.
 kvilt::Result<void> import_rows(const std::string& store, const std::string& collection);
 // Writes the whole store to standard output.
-kvilt::Result<void> export_store(const std::string& store);
+kvilt::Result<void> export_store(const Source& source);
 // Creates a store from the export on standard input. `store` must be empty or not exist.
 kvilt::Result<void> import_store(const std::string& store);
 // Copies a store into an empty store. Each is either a directory or a URL such as "etcd://HOST:PORT/PREFIX".

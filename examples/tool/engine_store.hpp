@@ -105,6 +105,8 @@ private:
         kvilt::Bytes key() const override { return scan_.key(); }
         kvilt::Bytes value() const override { return scan_.value(); }
         kvilt::Bytes stamp() const override {
+            if (clock_shift_ == 0)
+                return scan_.cell().stamp; // always so for a ring's node, whose stamps are not deadlines
             stamp_ =
                 kvilt::DeadlineStamp(kvilt::shift_deadline(kvilt::DeadlineStamp::read(scan_.cell()), -clock_shift_));
             return stamp_.bytes();

@@ -23,11 +23,15 @@ void restrict_output(const std::string& directory) {
 
 } // namespace
 
-kvilt::Result<void> export_store(const std::string& directory) {
-    KVILT_TRY_ASSIGN(store, Store::open(directory));
-    restrict_output(directory);
+kvilt::Result<void> export_store(const Source& source) {
+    KVILT_TRY_ASSIGN(store, StoreReader::open(source));
+    const bool is_ring = !format_of(store->formats(), "replication").empty();
+    KVILT_TRY(store->scan(kvilt::all())->status()); // a ring may have too few nodes
+    restrict_output(source.directory);
     ExportWriter writer(std::cout);
-    KVILT_TRY(writer.begin(store->formats()));
+    const Formats unreplicated{
+        {"log", "log/1"}, {"table", "lsm/1"}, {"partition", "single"}, {"conflict", "overwrite"}};
+    KVILT_TRY(writer.begin(is_ring ? unreplicated : store->formats()));
     Progress progress;
     const bool to_terminal = ::isatty(STDOUT_FILENO) == 1;
     const auto show = [&](std::uint64_t entries) {
@@ -35,6 +39,9 @@ kvilt::Result<void> export_store(const std::string& directory) {
     };
     for (std::size_t shard = 0; shard < std::max<std::size_t>(store->shards(), 1); ++shard)
         KVILT_TRY(writer.add_shard(*store->scan_shard(shard), show));
+    progress.end();
+    if (writer.has_siblings())
+        std::cerr << "kvilt: warning: some keys have siblings. The export lists them all, but cannot be imported\n";
     return writer.finish();
 }
 

@@ -61,8 +61,10 @@ public:
     kvilt::Result<void> add_shard(Rows& rows, Progress progress) {
         line_ = "{\"shard\":" + std::to_string(shards_++);
         KVILT_TRY(end_line());
-        while (rows.next()) {
-            append_json_string(line_ = "{\"key\":", rows.key());
+        for (std::optional<std::string> previous; rows.next(); previous = rows.key()) {
+            const bool is_sibling = previous == rows.key();
+            has_siblings_ |= is_sibling;
+            append_json_string(line_ = is_sibling ? "{\"sibling\":" : "{\"key\":", rows.key());
             append_json_string(line_ += ",\"value\":", rows.value());
             if (const kvilt::Deadline deadline = kvilt::DeadlineStamp::read(rows.cell());
                 deadline != kvilt::no_deadline)
@@ -72,6 +74,8 @@ public:
         }
         return rows.status();
     }
+
+    bool has_siblings() const noexcept { return has_siblings_; }
 
     kvilt::Result<void> finish() {
         out_ << export_trailer(entries_, checksum_) << '\n' << std::flush;
@@ -96,6 +100,7 @@ private:
     std::uint64_t shards_ = 0;
     std::uint64_t entries_ = 0;
     std::uint64_t checksum_ = 0;
+    bool has_siblings_ = false;
 };
 
 // Creates a store from an export.
@@ -192,6 +197,10 @@ private:
             if (in_.peek() != std::istream::traits_type::eof()) return damaged("more data follows the last line");
             return false;
         }
+        if (json->names[0] == "sibling")
+            return refuse(Errc::siblings, "the key at line " + std::to_string(lines_) +
+                                              " has concurrent values, but a store can hold only one: merge them in "
+                                              "the ring's program and export it again; nothing was imported");
         KVILT_TRY(json->names[0] == "shard" ? begin_shard(*json) : add_entry(*json));
         return true;
     }

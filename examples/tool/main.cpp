@@ -57,6 +57,16 @@ private:
         return added;
     }
 
+    CLI::App* add_reader(const char* name, const char* purpose, std::function<kvilt::Result<void>()> act) {
+        CLI::App* const added = add(name, purpose, std::move(act));
+        added->add_option("--node", nodes_, "The directory of a ring's node outside STORE; repeat for each")
+            ->allow_extra_args(false)
+            ->check(not_empty);
+        added->add_flag("--allow-stale", allow_stale_, "Read a ring even if acknowledged writes may be missing");
+        return added;
+    }
+    tool::Source source() const { return {store_, nodes_, allow_stale_}; }
+
     CLI::App* in_collection(CLI::App* to) {
         to->add_option("COLLECTION", collection_, "The name of a map or table, or - for the store's raw keys")
             ->required();
@@ -64,20 +74,24 @@ private:
     }
 
     void add_readers() {
-        add("info", "Show the store's size and on-disk formats", [this] { return tool::info(store_); });
-        add("ls", "List the maps and tables with their schemas", [this] { return tool::list(store_); });
-        in_collection(add("get", "Print one row as JSON", [this] { return tool::get(store_, collection_, key_); }))
+        add_reader("info", "Show the store's size and on-disk formats", [this] { return tool::info(source()); });
+        add_reader("ls", "List the maps and tables with their schemas", [this] { return tool::list(source()); });
+        in_collection(
+            add_reader("get", "Print one row as JSON", [this] { return tool::get(source(), collection_, key_); }))
             ->add_option("KEY", key_, "A plain string, or JSON for other key types, such as 7 or '[\"ann\",7]'")
             ->required();
-        in_collection(add("scan", "Print all rows in key order, one line of JSON each", [this] {
-            return tool::scan(store_, collection_, rows_max_);
+        in_collection(add_reader("scan", "Print all rows in key order, one line of JSON each", [this] {
+            return tool::scan(source(), collection_, rows_max_);
         }))->add_option("--limit", rows_max_, "The maximum number of rows to print");
-        add("verify", "Check all files, rows and indexes for corruption", [this] { return tool::verify(store_); });
-        add("stats", "Show the row count and size of each map and table", [this] { return tool::stats(store_); });
+        add_reader("verify", "Check all files, rows and indexes for corruption",
+                   [this] { return tool::verify(source()); });
+        add_reader("stats", "Show the row count and size of each map and table",
+                   [this] { return tool::stats(source()); });
     }
 
     void add_export_and_import() {
-        add("export", "Write the whole store to standard output", [this] { return tool::export_store(store_); });
+        add_reader("export", "Write the whole store to standard output",
+                   [this] { return tool::export_store(source()); });
         const auto run_import = [this] {
             const bool names_collection = app.get_subcommand("import")->count("COLLECTION") != 0;
             return names_collection ? tool::import_rows(store_, collection_) : tool::import_store(store_);
@@ -127,6 +141,8 @@ private:
     }
 
     std::string store_{};
+    std::vector<std::string> nodes_{};
+    bool allow_stale_ = false;
     std::string to_{};
     std::string collection_{};
     std::string key_{};

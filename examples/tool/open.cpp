@@ -17,12 +17,6 @@ namespace {
 using kvilt::Errc;
 using kvilt::Result;
 
-std::string format_of(const Formats& formats, const std::string& slot) {
-    for (const auto& [name, format] : formats)
-        if (name == slot) return format;
-    return {};
-}
-
 std::unexpected<kvilt::Error> refuse(Errc code, std::string why) {
     return kvilt::failure(code, "open store", std::move(why));
 }
@@ -100,7 +94,23 @@ Result<std::unique_ptr<kvilt::secondary::FrozenFiles>> freeze(kvilt::FileSystem&
     return kvilt::secondary::FrozenFiles::take(files, directories);
 }
 
+Result<std::unique_ptr<Store>> open_engines(const std::string& directory, Formats formats,
+                                            const StoredPartition::Options& partition, Access access,
+                                            const kvilt::Environment& environment) {
+    const bool tables = format_of(formats, "table") != "none";
+    std::erase_if(formats, [](const auto& one) { // the engine adds these markers itself
+        return one.first == kvilt::engine::expiry_format || one.first == kvilt::engine::range_tombstone_format;
+    });
+    return (tables ? open_with_tables : open_without_tables)(directory, formats, partition, access, environment);
+}
+
 } // namespace
+
+std::string format_of(const Formats& formats, const std::string& slot) {
+    for (const auto& [name, format] : formats)
+        if (name == slot) return format;
+    return {};
+}
 
 Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& directory, const Formats& formats) {
     if (format_of(formats, "partition") == "single") return std::size_t{0};
@@ -144,6 +154,40 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access acce
     return open_files(directory, access, environment);
 }
 
+Result<std::unique_ptr<StoreReader>> StoreReader::open(const Source& given) {
+    const kvilt::Environment& environment = kvilt::Environment::system();
+    kvilt::FileSystem& files = *environment.files;
+    Source source = given;
+    source.directory = files.absolute(given.directory);
+    const auto names = files.list(source.directory).value_or(std::vector<std::string>());
+    std::vector<std::string> candidates = source.nodes; // if the ring's manifest is lost, any node has its formats
+    candidates.insert(candidates.begin(), source.directory);
+    for (const std::string& name : names)
+        if (kvilt::detail::is_numbered(name, "node-", 1)) candidates.push_back(source.directory + "/" + name);
+    for (const std::string& directory : candidates) {
+        const auto manifest = kvilt::engine::Manifest::read(environment, directory);
+        if (!manifest && manifest.error() == Errc::incompatible) break;
+        if (!manifest) continue;
+        if (format_of(manifest->state().formats, "replication").empty()) break;
+        for (const std::string& name : names)
+            if (kvilt::detail::may_hold_records(files, source.directory, name))
+                return refuse(Errc::incompatible,
+                              source.directory + " is one node of a ring: pass the ring's top-level directory instead");
+        return open_ring(source, manifest->state().formats, directory == source.directory ? manifest->identity() : 0);
+    }
+    KVILT_TRY_ASSIGN(store, Store::open(source.directory));
+    if (!source.nodes.empty()) return refuse(Errc::invalid_argument, source.directory + " is not a ring: omit --node");
+    return std::unique_ptr<StoreReader>(std::move(store));
+}
+
+Result<std::unique_ptr<Store>> Store::open_node(const std::string& directory) {
+    kvilt::Environment environment = kvilt::Environment::system();
+    KVILT_TRY_ASSIGN(frozen, freeze(*environment.files, directory));
+    environment.files = frozen.get();
+    KVILT_TRY_ASSIGN(manifest, kvilt::engine::Manifest::read(environment, directory));
+    return open_engines(directory, manifest.state().formats, {.shards = 0}, Access::read, environment);
+}
+
 Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, Access access,
                                                  const kvilt::Environment& environment) {
     kvilt::FileSystem& files = *environment.files;
@@ -156,18 +200,13 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
     Formats formats = manifest->state().formats;
     if (const std::string replication = format_of(formats, "replication"); !replication.empty())
         return refuse(Errc::incompatible, directory + " belongs to a replicated store (" + replication +
-                                              "). No single node has the authoritative data, so read it from your "
-                                              "program, and use kvilt::Backups to back it up");
+                                              "), which this command does not support: use kvilt export, or "
+                                              "kvilt::Backups and kvilt::copy() in your program");
     KVILT_TRY_ASSIGN(shards, find_shards(*kvilt::Environment::system().files, directory, formats));
     const StoredPartition::Options partition{format_of(formats, "partition layout"), shards};
     if (access != Access::read) KVILT_TRY(check_writable(files, directory, formats, partition, access));
-    const bool tables = format_of(formats, "table") != "none";
-    std::erase_if(formats, [](const auto& one) { // the engine adds these markers itself
-        return one.first == kvilt::engine::expiry_format || one.first == kvilt::engine::range_tombstone_format;
-    });
     if (access != Access::read) lock = nullptr; // the engine takes its own lock
-    KVILT_TRY_ASSIGN(
-        store, (tables ? open_with_tables : open_without_tables)(directory, formats, partition, access, environment));
+    KVILT_TRY_ASSIGN(store, open_engines(directory, formats, partition, access, environment));
     store->formats_ = manifest->state().formats;
     store->shards_ = shards;
     return store;

@@ -8,6 +8,7 @@
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/env/environment.hpp>
 
+#include "source.hpp"
 #include "stored_partition.hpp"
 #include <cstdint>
 #include <memory>
@@ -24,6 +25,9 @@ struct Backup;
 namespace tool {
 
 using Formats = std::vector<std::pair<std::string, std::string>>; // slot, format
+
+// Returns an empty string if the slot has no format.
+std::string format_of(const Formats& formats, const std::string& slot);
 
 // Returns the number of shards in the store at `directory`, or 0 if it is not sharded.
 kvilt::Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& directory, const Formats& formats);
@@ -48,6 +52,8 @@ public:
     virtual kvilt::Bytes value() const = 0;
     virtual kvilt::Bytes stamp() const = 0;         // holds the deadline; see docs/formats/expiry.md
     virtual kvilt::Result<void> status() const = 0; // check this after a step returns false
+    // The number of concurrent values of the key, each of which is an entry of its own.
+    virtual std::size_t siblings() const { return 1; }
 
     kvilt::Cell cell() const { return {.stamp = stamp(), .value = value()}; }
 };
@@ -58,15 +64,20 @@ struct DiskUse {
     std::uint64_t cut_bytes = 0; // the size of the torn tail that recovery discarded
 };
 
-class Store {
-public:
-    // Access::read never modifies a file and takes no lock. It sees what has been written to disk so far.
-    //
-    // Fails with Errc::not_found, locked, corruption or io. Fails with Errc::incompatible if the tool cannot read or
-    // write this kind of store, or if the store has a newer format.
-    static kvilt::Result<std::unique_ptr<Store>> open(const std::string& directory, Access access = Access::read);
+struct NodeInfo {
+    std::string name{};
+    std::string directory{};
+    std::string problem{}; // empty if the node is readable
+    std::uint64_t hints = 0;
+};
 
-    virtual ~Store() = default;
+// A read-only view of a store or a ring.
+class StoreReader {
+public:
+    // Like Store::open() with Access::read, but also opens rings.
+    static kvilt::Result<std::unique_ptr<StoreReader>> open(const Source& source);
+
+    virtual ~StoreReader() = default;
 
     const Formats& formats() const noexcept { return formats_; }
     std::size_t shards() const noexcept { return shards_; } // 0 if the store is not sharded
@@ -78,6 +89,26 @@ public:
     // Reads and verifies every file. Returns the number of bytes checked.
     virtual kvilt::Result<std::uint64_t> verify() const = 0;
     virtual DiskUse disk_use() const = 0;
+    // Empty unless the store is a ring.
+    virtual std::vector<NodeInfo> nodes() const { return {}; }
+
+protected:
+    Formats formats_{};
+    std::size_t shards_ = 0;
+};
+
+// An unreplicated store.
+class Store : public StoreReader {
+public:
+    // Access::read never modifies a file and takes no lock. It sees what has been written to disk so far.
+    //
+    // Fails with Errc::not_found, locked, corruption or io. Fails with Errc::incompatible if the tool cannot read or
+    // write this kind of store, or if the store has a newer format.
+    static kvilt::Result<std::unique_ptr<Store>> open(const std::string& directory, Access access = Access::read);
+
+    // Opens one node of a ring for reading. Its cursors return the stored keys and stamps: see docs/formats/stamps.md.
+    static kvilt::Result<std::unique_ptr<Store>> open_node(const std::string& directory);
+
     // Whether a value with a TTL was ever written. From then on, only a program with TTL support can open the store.
     virtual bool has_ttls() const = 0;
     // `location` is the store's real absolute path. It identifies the store in the list of backups.
@@ -94,9 +125,6 @@ public:
 private:
     static kvilt::Result<std::unique_ptr<Store>> open_files(const std::string& directory, Access access,
                                                             const kvilt::Environment& environment);
-
-    Formats formats_{};
-    std::size_t shards_ = 0;
 };
 
 // Throughput in calls per second, or in rows per second for scans.
@@ -118,5 +146,9 @@ kvilt::Result<std::unique_ptr<Store>> open_with_tables(const std::string& direct
 kvilt::Result<std::unique_ptr<Store>> open_without_tables(const std::string& directory, const Formats& formats,
                                                           const StoredPartition::Options& partition, Access access,
                                                           const kvilt::Environment& environment);
+
+// `source.directory` is absolute. `identity` is from the ring's manifest, or 0 if that is lost.
+kvilt::Result<std::unique_ptr<StoreReader>> open_ring(const Source& source, const Formats& formats,
+                                                      std::uint64_t identity);
 
 } // namespace tool
