@@ -111,7 +111,9 @@ public:
     /// Restores a backup to a new directory, verifying each file. The directory can then be opened as a store.
     ///
     /// For a ring, nodes whose files are damaged are skipped and listed in Backup::lost_nodes. After opening the ring,
-    /// call `cluster().rebuild()` for those nodes and for any that the backup did not include.
+    /// call `cluster().rebuild()` for those nodes and for any that the backup did not include. All nodes are
+    /// restored inside `to`, and the ring ignores NodeSpec::directory in its options, so it opens with the options of
+    /// the original without touching the original's disks.
     ///
     /// @param to The directory to restore to. It must be empty or not yet exist.
     /// @param number The backup to restore, or 0 for the latest.

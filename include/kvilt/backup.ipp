@@ -197,6 +197,13 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
     }
     if (!lost.empty() && directories.size() == 1)
         return failure(Errc::corruption, "restore", one.directory + " is damaged in every node");
+    if (directories.back().starts_with(target + "/node-")) {
+        const std::string marker = target + "/" + detail::restored_name;
+        KVILT_TRY(
+            write_text(marker, "While this file exists, the ring ignores the node directories in its options.\n"));
+        permissions.apply_to_file(*environment_.files, marker);
+        KVILT_TRY(environment_.files->sync_directory(target));
+    }
     for (std::size_t n = directories.size(); n > 0; --n) // the top directory comes last
         KVILT_TRY(engine::Manifest::point_to_first_manifest(environment_, directories[n - 1]));
     return {};

@@ -27,7 +27,7 @@ enum class FileKind : std::uint8_t {
     clock,
     owner,
     lineage,
-    reserved, // KVILT-CATALOGUE, KVILT-LOADING
+    reserved, // KVILT-CATALOGUE, KVILT-LOADING, KVILT-RESTORED
     lock,
     ballast,
     probe
@@ -36,6 +36,9 @@ enum class FileKind : std::uint8_t {
 // The contents of CURRENT in a directory that must not be opened.
 inline constexpr Bytes unfinished_mark = "a checkpoint that is not finished\n";
 inline constexpr Bytes backup_mark = "a backup\n";
+
+// Marks a restored ring, whose nodes are inside its directory wherever the options place them.
+inline constexpr const char* restored_name = "KVILT-RESTORED";
 
 // Returns whether `name` is `prefix` followed by at least `digits` digits, and nothing else.
 KVILT_DECL bool is_numbered(Bytes name, Bytes prefix, std::size_t digits) noexcept;

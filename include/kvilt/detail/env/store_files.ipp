@@ -140,7 +140,7 @@ KVILT_DECL std::optional<FileKind> kind_of_file(Bytes name) noexcept {
     if (name == "CURRENT") return FileKind::current;
     if (name == "HISTORY") return FileKind::timelines;
     if (name == "CLOCK") return FileKind::clock;
-    if (name == "KVILT-CATALOGUE" || name == "KVILT-LOADING") return FileKind::reserved;
+    if (name == "KVILT-CATALOGUE" || name == "KVILT-LOADING" || name == restored_name) return FileKind::reserved;
     if (name == "OWNER") return FileKind::owner;
     if (name == "latency-probe") return FileKind::probe;
     return std::nullopt;

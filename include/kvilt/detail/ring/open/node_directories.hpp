@@ -35,6 +35,7 @@ public:
     // directory if it lies below it. The ring then finds its nodes from any working directory, and nodes below the
     // store's directory follow it when it is moved or copied.
     KVILT_DECL std::string stored_path(const std::string& given) const;
+    // In a restored ring, drops the directories instead, because they belong to the original.
     KVILT_DECL NodeList with_stored_paths(const NodeList& given) const;
 
     template <class Placement>

@@ -18,8 +18,9 @@ KVILT_DECL std::string NodeDirectories::stored_path(const std::string& given) co
 
 KVILT_DECL NodeList NodeDirectories::with_stored_paths(const NodeList& given) const {
     std::vector<NodeSpec> nodes(given.begin(), given.end());
+    const bool is_restored = files_->exists(store_ + "/" + kvilt::detail::restored_name).value_or(false);
     for (NodeSpec& node : nodes)
-        if (!node.directory.empty()) node.directory = stored_path(node.directory);
+        if (!node.directory.empty()) node.directory = is_restored ? "" : stored_path(node.directory);
     return NodeList(std::move(nodes));
 }
 
