@@ -9,7 +9,9 @@
 
 #include <kvilt/detail/engine/monitor/monitored_backend.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/detail/ring/ring_monitor.hpp>
 #include <kvilt/detail/txn/transaction_backend.hpp>
+#include <kvilt/ring/metrics.hpp>
 #include <kvilt/store.hpp>
 
 namespace kvilt {
@@ -21,14 +23,18 @@ template <MemTablePolicy MemTable, class Hook>
 struct MonitoredMemTable : MemTable {
     using EventHook = Hook;
 };
+template <class MemTable, class Hook>
+struct UnmonitoredMemTable<MonitoredMemTable<MemTable, Hook>> {
+    using type = MemTable;
+};
 
 template <class S, class Hook>
 struct MonitoredStore;
 template <class M, class L, class T, class P, class R, class C, class Hook>
 struct MonitoredStore<Store<M, L, T, P, R, C>, Hook> {
     static_assert(
-        R::kind == ReplicationKind::none,
-        "kvilt: a replicated store cannot be Monitored. Use cluster().nodes() to see the state of each node.");
+        R::kind == ReplicationKind::none || std::same_as<Hook, NoHook>,
+        "kvilt: a replicated store reports no events. Omit the hook, and poll cluster().health() or metrics_of().");
     using type = Store<MonitoredMemTable<M, Hook>, L, T, P, R, C>;
 };
 
@@ -58,7 +64,7 @@ struct MonitoredBackendOf<P, Backend> {
 /// deferred until the attempt ends, unless another thread delivers them first. A deferred event is dropped if its store
 /// is closed in the meantime. Do not hand a threads::One store to another thread until the attempt has ended.
 ///
-/// @tparam S A Store without replication.
+/// @tparam S A Store. A ring records RingMetrics, and cannot have a hook.
 /// @tparam Hook A function object that takes a `const Event&`, such as a `std::function`. By default there is no hook.
 template <class S, class Hook = detail::NoHook>
 using Monitored = typename detail::MonitoredStore<S, Hook>::type;
@@ -73,6 +79,28 @@ template <class S>
                   "which every store has.");
     detail::BackendAccess::check(store).value();
     return detail::BackendAccess::backend(store).metrics();
+}
+
+/// Returns the metrics that a Monitored ring has collected since it was opened, and the state of its nodes.
+///
+/// Costs one call each of ClusterAdmin::nodes() and ClusterAdmin::health(), and like them works while a disk hangs.
+///
+/// @throws Exception With Errc::closed if the store is closed.
+template <class M, class L, class T, class P, class R, class C>
+    requires(R::kind != ReplicationKind::none)
+[[nodiscard]] RingMetrics metrics_of(const Store<detail::MonitoredMemTable<M, detail::NoHook>, L, T, P, R, C>& store) {
+    auto& ring = const_cast<std::remove_cvref_t<decltype(store)>&>(store); // only to reach const members of cluster()
+    const auto admin = ring.cluster();
+    const auto& monitor = detail::BackendAccess::backend(ring).nodes().monitor();
+    RingMetrics metrics{.nodes = admin.nodes(),
+                        .problems = admin.health(),
+                        .hints_delivered = monitor.read(cluster::Repaired::hints),
+                        .repaired_cells = monitor.read(cluster::Repaired::cells),
+                        .repair_bytes = monitor.read(cluster::Repaired::bytes),
+                        .rebuilds = monitor.read(cluster::Repaired::nodes)};
+    for (std::size_t n = 0; n < metrics.calls.size(); ++n) metrics.calls[n] = monitor.read(static_cast<StoreCall>(n));
+    for (std::size_t n = 0; n < metrics.errors.size(); ++n) metrics.errors[n] = monitor.read(static_cast<Errc>(n));
+    return metrics;
 }
 
 /// @cond

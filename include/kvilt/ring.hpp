@@ -21,8 +21,8 @@ namespace kvilt::detail {
 template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
     requires(Replication::kind != ReplicationKind::none)
 struct ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict> {
-    using EnginePolicies =
-        engine::EnginePolicies<MemTable, Log, Table, cluster::StoredConflictPolicy<Conflict, Replication>>;
+    using EnginePolicies = engine::EnginePolicies<typename UnmonitoredMemTable<MemTable>::type, Log, Table,
+                                                  cluster::StoredConflictPolicy<Conflict, Replication>>;
     using Ring = cluster::RingParts<EnginePolicies, Partition, Replication>;
     using type = cluster::Cluster<Ring>;
     using Options = RingPutOptions<typename EnginePolicies::Conflict>;

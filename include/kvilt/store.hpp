@@ -231,7 +231,9 @@ private:
         KVILT_TRY(Composition::validate(options));
         auto each = detail::engine_options<Composition, EnginePolicies>(options);
         if constexpr (replicated)
-            return Backend::open({std::move(each), options.partition, options.replication, options.conflict}, where...);
+            return Backend::open({std::move(each), options.partition, options.replication, options.conflict,
+                                  engine::Monitored<Composition>},
+                                 where...);
         else if constexpr (sharded)
             return Backend::open(std::move(each), options.partition, where...);
         else

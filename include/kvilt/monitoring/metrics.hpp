@@ -61,6 +61,8 @@ public:
     }
     // Writes a histogram with one bucket per power of two, from 256 ns to 17 s.
     KVILT_DECL void histogram(std::string_view label, std::string_view content, const Histogram& histogram);
+    // Writes the whole family of error counters.
+    KVILT_DECL void errors(const std::array<std::uint64_t, error_codes>& counts);
 
     static double seconds(std::chrono::duration<double> time) noexcept { return time.count(); }
 

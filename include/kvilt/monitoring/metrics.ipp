@@ -14,6 +14,12 @@ KVILT_DECL void PrometheusText::histogram(std::string_view label, std::string_vi
     count({{label, content}}, histogram.count(), "_count");
 }
 
+KVILT_DECL void PrometheusText::errors(const std::array<std::uint64_t, error_codes>& counts) {
+    begin("errors_total", "counter", "Errors from operations and background tasks, by kind.");
+    for (std::size_t code = 1; code < error_codes; ++code)
+        count({{"kind", name_of(static_cast<Errc>(code))}}, counts[code]);
+}
+
 KVILT_DECL std::string PrometheusText::number(double value) {
     std::array<char, 32> digits;
     const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), value);
@@ -78,9 +84,7 @@ KVILT_DECL void Metrics::write_latencies(detail::PrometheusText& text) const {
 KVILT_DECL void Metrics::write_counts(detail::PrometheusText& text) const {
     text.begin("task_written_bytes_total", "counter", "Bytes written to SSTables by background tasks.");
     for (std::size_t n = 0; n < task_names.size(); ++n) text.count({{"task", task_names[n]}}, task_bytes[n]);
-    text.begin("errors_total", "counter", "Errors from operations and background tasks, by kind.");
-    for (std::size_t code = 1; code < error_codes; ++code)
-        text.count({{"kind", name_of(static_cast<Errc>(code))}}, errors[code]);
+    text.errors(errors);
     text.begin("table_searches_total", "counter", "Point lookups in individual SSTables, by outcome.");
     for (std::size_t n = 0; n < search_names.size(); ++n) text.count({{"result", search_names[n]}}, searches[n]);
     text.begin("cache_lookups_total", "counter", "Block cache lookups.");

@@ -14,6 +14,7 @@ struct ClusterOptions {
     typename Ring::Partition::Options partition{}; ///< The options of the partition policy, including the node list.
     typename Ring::Replication::Options replication{}; ///< The options of the replication policy.
     typename Ring::Conflict::Options conflict{};       ///< The options of the conflict policy.
+    bool monitored = false;                            ///< Whether the store is Monitored.
 };
 
 } // namespace kvilt::cluster

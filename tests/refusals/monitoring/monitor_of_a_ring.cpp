@@ -1,8 +1,8 @@
-// expect: kvilt: a replicated store cannot be Monitored
+// expect: kvilt: a replicated store reports no events
 #include <kvilt/monitoring.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>
 
 using namespace kvilt;
 
-using refused = Monitored<presets::Dynamo>;
+using refused = Monitored<presets::Dynamo, void (*)(const Event&)>;

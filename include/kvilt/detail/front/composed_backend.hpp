@@ -33,6 +33,12 @@ struct MonitoredBackendOf {
     using type = Backend;
 };
 
+// A ring monitors its requests rather than its engines, so monitoring does not change the type of its backend.
+template <class MemTable>
+struct UnmonitoredMemTable {
+    using type = MemTable;
+};
+
 // Returns the options for each engine of a store with composition C.
 template <class C, class EnginePolicies>
 auto engine_options(const typename C::Options& options) {

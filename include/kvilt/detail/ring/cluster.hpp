@@ -56,6 +56,7 @@ public:
         const auto reserve = opening.use_reserve();
         KVILT_TRY(opening.open_directory(options.partition));
         auto cluster = std::unique_ptr<Cluster>(new Cluster(std::move(options), std::move(opening)));
+        if (cluster->options_.monitored) cluster->nodes_.monitor().enable();
         KVILT_TRY(cluster->lifecycle().start_ring());
         return cluster;
     }
@@ -203,12 +204,13 @@ public:
             see(operation.cell());
             return operation.written();
         };
-        auto written = request_through(via, write_once);
+        const StoreCall call = request.kind == Kind::put ? StoreCall::put : StoreCall::erase;
+        auto written = request_through(via, call, write_once);
         if constexpr (prunes<C>) {
             if (must_prune)
                 (void)prune();
             else if (!written && written.error() == Errc::full && must_prune_at(request.key) && prune())
-                return request_through(via, write_once);
+                return request_through(via, call, write_once);
         }
         return written;
     }
@@ -234,7 +236,7 @@ public:
     template <class Use, class Used = std::invoke_result_t<Use&, const std::optional<Cell>&, const ReadSummary&>,
               class Returned = std::conditional_t<std::is_void_v<Used>, Result<void>, Used>>
     Returned read(Bytes key, ConsistencyLevel level, NodeId via, Use use) const {
-        return request_through(via, [&](Coordinator& coordinator) -> Returned {
+        return request_through(via, StoreCall::get, [&](Coordinator& coordinator) -> Returned {
             typename Gate::Pass pass(nodes_.gate());
             const ShardId shard = placement().shard_of(key);
             if constexpr (!Ring::has_leader && sites_of<typename Ring::Replication> == 1)
@@ -256,12 +258,15 @@ public:
     // ---- Calls on the engines of all running nodes. Each continues after an error and returns the first one.
 
     Result<void> sync() {
-        return each_engine([](auto& engine) -> Result<void> {
+        const std::uint64_t begin_ns = nodes_.monitor().begin();
+        Result<void> synced = each_engine([](auto& engine) -> Result<void> {
             if constexpr (P::durable)
                 return engine.sync();
             else
                 return {};
         });
+        nodes_.monitor().end(StoreCall::sync, begin_ns, synced);
+        return synced;
     }
     Result<void> flush() {
         return each_engine([](auto& engine) -> Result<void> {
@@ -415,10 +420,13 @@ private:
     }
     // Like coordinate(), but if the quorum fails because replicas are still receiving the shard, waits and retries.
     template <class Act>
-    std::invoke_result_t<Act&, Coordinator&> request_through(NodeId via, Act act) const {
+    std::invoke_result_t<Act&, Coordinator&> request_through(NodeId via, StoreCall call, Act act) const {
+        const std::uint64_t begin_ns = nodes_.monitor().begin();
         for (typename Gate::Attempts attempts(nodes_.gate());;) {
             auto result = coordinate(via, act);
-            if (result || result.error() != Errc::unavailable || !attempts.again()) return result;
+            if (!result && result.error() == Errc::unavailable && attempts.again()) continue;
+            nodes_.monitor().end(call, begin_ns, result);
+            return result;
         }
     }
 

@@ -166,6 +166,13 @@ private:
     }
 
     Result<Page> load_page(PageCursor& cursor) {
+        const std::uint64_t begin_ns = nodes_->monitor().begin();
+        Result<Page> page = request_page(cursor);
+        nodes_->monitor().end(StoreCall::scan_step, begin_ns, page);
+        return page;
+    }
+
+    Result<Page> request_page(PageCursor& cursor) {
         for (typename Gate::Attempts attempts(nodes_->gate());;) {
             typename Gate::Pass pass(nodes_->gate());
             if (ordered && !find_shard(cursor)) return Page();

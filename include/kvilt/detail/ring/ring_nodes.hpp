@@ -7,6 +7,7 @@
 #include <kvilt/detail/ring/node_slot.hpp>
 #include <kvilt/detail/ring/replica_prefetch.hpp>
 #include <kvilt/detail/ring/request_gate.hpp>
+#include <kvilt/detail/ring/ring_monitor.hpp>
 
 #include <memory>
 #include <optional>
@@ -112,6 +113,8 @@ public:
                         " has a slow or hung disk: wait until it recovers, or replace() or remove() it first");
         return {};
     }
+
+    RingMonitor<typename Ring::Threads>& monitor() const noexcept { return monitor_; }
 
     // Runs the operation behind a client's call. The caller must hold a gate pass.
     template <class Op>
@@ -234,6 +237,7 @@ private:
     // Declared last, because the supervisor uses the slots and the network.
     [[no_unique_address]] std::conditional_t<isolates_disks<Ring>, std::unique_ptr<Isolation>, NoIsolation>
         isolation_{};
+    mutable RingMonitor<typename Ring::Threads> monitor_{};
 };
 
 } // namespace kvilt::cluster

@@ -84,6 +84,7 @@ public:
         if (filled) filled = fill_new_node(node, unsaved.get(), report);
         if (!filled) return leave_incomplete(node, std::move(filled).error());
         report.rebuilt.push_back(node);
+        cluster_.nodes().monitor().count(Repaired::nodes, 1);
         report_ = std::move(report);
         return cluster_.lifecycle().share_generations();
     }

@@ -159,7 +159,9 @@ public:
         Result<void> result = operation.run();
         work.comparisons += operation.repaired_followers();
         work.cells_sent += operation.cells_sent();
+        cluster_.nodes().monitor().count(Repaired::cells, operation.cells_sent());
         work.bytes += operation.bytes();
+        cluster_.nodes().monitor().count(Repaired::bytes, operation.bytes());
         return result;
     }
 
@@ -202,12 +204,13 @@ private:
     bool is_congested(NodeId node) const { return cluster_.node_slot(node).is_congested(); }
 
     // Runs the operation until it is done or the budget is used up. The latter counts as success.
-    static Result<void> advance(SequentialOperation<typename Ring::CoordinatorBase>& operation, RepairWork& work) {
+    Result<void> advance(SequentialOperation<typename Ring::CoordinatorBase>& operation, RepairWork& work) const {
         constexpr std::uint64_t slice_bytes = 256 * 1024;
         do {
             const std::uint64_t before = operation.bytes();
             operation.run_part(std::min(slice_bytes, work.bytes_max - std::min(work.bytes_max, work.bytes)));
             work.bytes += operation.bytes() - before;
+            cluster_.nodes().monitor().count(Repaired::bytes, operation.bytes() - before);
             KVILT_TRY(operation.result());
             if (work.throttle != nullptr) KVILT_TRY(work.throttle->pace());
         } while (!operation.done() && work.bytes < work.bytes_max);
@@ -224,6 +227,7 @@ private:
                 auto operation = sender.deliver_hints_to(to);
                 Result<void> advanced = advance(operation, work);
                 work.hints_delivered += operation.hints_delivered();
+                cluster_.nodes().monitor().count(Repaired::hints, operation.hints_delivered());
                 return advanced;
             });
             if (!result && result.error() == Errc::closed) return result;
@@ -245,6 +249,7 @@ private:
             const auto finished = std::move(at.operation);
             work.cells_sent += finished->sent();
             work.cells_received += finished->received();
+            cluster_.nodes().monitor().count(Repaired::cells, finished->sent() + finished->received());
             if (advanced) work.differing_keys += finished->differing();
             return advanced;
         };
