@@ -51,7 +51,9 @@ if(Python3_Interpreter_FOUND)
         $<TARGET_FILE:example_first_program> $<TARGET_FILE:example_jobs> ${CMAKE_SOURCE_DIR}/tests/golden)
     add_test(NAME tool_export COMMAND Python3::Interpreter -B ${scripts}/export.py $<TARGET_FILE:kvilt_tool>
         ${CMAKE_SOURCE_DIR}/tests/golden)
-    set_tests_properties(tool_stores tool_page tool_import tool_export PROPERTIES LABELS example TIMEOUT 120)
+    add_test(NAME tool_rings COMMAND Python3::Interpreter -B ${scripts}/rings.py $<TARGET_FILE:kvilt_tool>
+        ${CMAKE_SOURCE_DIR}/tests/golden)
+    set_tests_properties(tool_stores tool_page tool_import tool_export tool_rings PROPERTIES LABELS example TIMEOUT 120)
 else()
     message(STATUS "Skipping the tests of the kvilt tool: python3 is not installed")
 endif()

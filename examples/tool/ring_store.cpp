@@ -1,6 +1,6 @@
 // Implements tool::StoreReader for a ring, by merging the replicas and hints in its nodes' files as a read at
 // level::all would. docs/decisions/0092-read-a-ring-from-its-files.md
-#include <kvilt/conflict/expiring_last_write_wins.hpp>
+#include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
@@ -55,7 +55,7 @@ struct Conflicts {
 Result<Conflicts> conflicts_for(const std::string& format) {
     using namespace kvilt::conflict;
     if (format == "last_write_wins/1" || format == "expiring_last_write_wins/1")
-        return Conflicts::of<ExpiringLastWriteWins<>>();
+        return Conflicts::of<LastWriteWins<>>();
     if (format == VectorClock<>::format) return Conflicts::of<VectorClock<>>();
     if (format == Version::format) return Conflicts::of<Version>();
     if (format == LeaderOrder::format) return Conflicts::of<LeaderOrder>();

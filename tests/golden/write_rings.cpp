@@ -15,7 +15,7 @@ void fill(Ring& ring, bool stale = true) {
     ring.put("twice", "first").value();
     names.put(1, "ann").value();
     ring.cluster().repair().value();
-    ring.flush().value();
+    if constexpr (!std::same_as<Ring, presets::Riak>) ring.flush().value();
     if (stale) ring.cluster().stop(NodeId{2}).value();
     ring.erase("erased").value();
     ring.put("twice", "second").value(); // a sibling, if the ring has vector clocks
@@ -37,7 +37,33 @@ void write(const std::string& directory) {
     ring.close().value();
 }
 
+// Has TTLs, and a key that exists only in hints.
+void write_hints() {
+    auto ring = create<presets::Riak>("riak", NodeList(5));
+    fill(ring, false);
+    ring.put("expired", "short", {.expires_in = 1ms}).value();
+    ring.put("lasting", "long", {.expires_in = 1'000'000h}).value();
+    for (const NodeId node : ring.cluster().owners("hinted")) ring.cluster().stop(node).value();
+    ring.put("hinted", "only").value();
+    ring.close().value();
+}
+
+// A former leader has a write that its successor lacks.
+void write_failover() {
+    auto ring = create<presets::RedisCluster>("redis");
+    const std::vector<NodeId> owners = ring.cluster().owners("{a}");
+    ring.put("{a}before", "1").value();
+    ring.cluster().stop(owners[1]).value();
+    ring.put("{a}lost", "1").value();
+    ring.cluster().stop(owners[0]).value();
+    ring.cluster().start(owners[1]).value();
+    ring.put("{a}after", "1").value();
+    ring.close().value();
+}
+
 int main() {
+    write_hints();
+    write_failover();
     write<documented::ReadmeRing>("readme");
     write<presets::Cassandra>("cassandra");
     write<presets::DynamoDb>("dynamodb");

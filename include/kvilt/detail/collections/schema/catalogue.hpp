@@ -116,6 +116,10 @@ public:
     // Returns the stored bytes of an entry or a staged row.
     Result<Value> read(Bytes key) const { return calls_.read(backend_, key); }
 
+    // On a ring with vector clocks, concurrent writes (during a network partition, say) give a catalogue key siblings.
+    // Every reader merges them deterministically and writes the result back, like read repair.
+    KVILT_DECL static Result<Value> merge_siblings(Bytes key, std::vector<std::string> siblings);
+
 private:
     struct Calls {
         Result<Value> (*read)(void*, Bytes);
@@ -144,10 +148,6 @@ private:
 
     // Records the store's value of `key` in the CatalogueCopy, if it can be read.
     KVILT_DECL void protect_key(const std::string& key) const;
-
-    // On a ring with vector clocks, concurrent writes (during a network partition, say) give a catalogue key siblings.
-    // Every reader merges them deterministically and writes the result back, like read repair.
-    KVILT_DECL static Result<Value> merge_siblings(Bytes key, std::vector<std::string> siblings);
 
     // Overwrites a table's legacy entry, so that kvilt 0.6.0 fails to open the table instead of using stale metadata.
     KVILT_DECL Result<void> retire_ring_entry(std::string_view name) const;
