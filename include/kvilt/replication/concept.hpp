@@ -6,6 +6,7 @@
 
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/policy.hpp>
+#include <kvilt/replication/maintain_options.hpp>
 #include <kvilt/replication/slow_disks.hpp>
 
 namespace kvilt {

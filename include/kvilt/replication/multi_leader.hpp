@@ -48,6 +48,9 @@ struct MultiLeader {
 
         /// Timeouts and limits for slow and hung disks.
         SlowDiskOptions slow_disks{};
+
+        /// The schedule of background maintenance.
+        MaintenanceSchedule maintenance{};
     };
 
     /// This policy fills the replication slot.

@@ -78,6 +78,9 @@ struct Quorum {
 
         /// Timeouts and limits for slow and hung disks.
         SlowDiskOptions slow_disks{};
+
+        /// The schedule of background maintenance.
+        MaintenanceSchedule maintenance{};
     };
 
     /// This policy fills the replication slot.

@@ -29,6 +29,8 @@ namespace kvilt::cluster {
 //   checked       the time of this node's last complete scrub
 //   expiry        1 if the ring has ever stored a value with a TTL, and 2 once the node's manifest is up to date
 //                 as well: see TtlState
+//   unsettled     the u32 numbers of the nodes that may have lacked writes when the ring last shut down
+//   probe         written to find out whether the node accepts writes again, and never read
 //   whole         1 if the node has all keys that it replicates. An unfinished rebuild leaves no such record, and the
 //                 node must then not serve requests
 //

@@ -106,6 +106,9 @@ private:
     std::vector<std::string> paths_{};
 };
 
+// Writes, syncs and removes a small file. Errc::not_found: `directory` holds no engine, and nothing was written.
+KVILT_DECL Result<void> probe_directory(FileSystem& files, const std::string& directory);
+
 } // namespace kvilt::cluster
 
 #ifndef KVILT_SEPARATE_COMPILATION

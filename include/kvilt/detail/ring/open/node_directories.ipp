@@ -95,4 +95,16 @@ KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node, const MemberT
     return MembersFile::for_departed_node(*files_, of(node), store_).write(table);
 }
 
+KVILT_DECL Result<void> probe_directory(FileSystem& files, const std::string& directory) {
+    KVILT_TRY_ASSIGN(there, engine::Manifest::exists(files, directory));
+    if (!there) return failure(Errc::not_found, "probe disk", directory + " no longer holds the node's files");
+    const std::string path = directory + "/latency-probe.new";
+    KVILT_TRY_ASSIGN(file, kvilt::detail::recreate(files, path));
+    Result<void> written = file->write_at(0, std::string(64_KiB, '\0'));
+    if (written) written = file->sync();
+    file.reset();
+    (void)files.remove(path);
+    return written;
+}
+
 } // namespace kvilt::cluster

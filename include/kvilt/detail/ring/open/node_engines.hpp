@@ -132,6 +132,22 @@ public:
         }
     }
 
+    // A file system for the node's directory, whose calls time out if the ring isolates its disks.
+    Result<std::unique_ptr<FileSystem>> files_of(NodeId node) const
+        requires P::on_disk
+    {
+        KVILT_TRY(check_not_hung(node));
+        KVILT_TRY_ASSIGN(isolated, isolated_file_system(node));
+        return (isolated != nullptr ? *isolated : files()).open_directory(directory_of(node));
+    }
+    // Checks that the node's disk accepts writes. Errc::not_found: the node's files are not there.
+    Result<void> probe_disk(NodeId node) const
+        requires P::on_disk
+    {
+        KVILT_TRY_ASSIGN(disk, files_of(node));
+        return probe_directory(*disk, directory_of(node));
+    }
+
     // Validates a reopened engine. Returns Errc::not_found if the node must be rebuilt, and Errc::incompatible if the
     // engine belongs to another node.
     Result<void> admit(NodeId node, Engine& engine) {

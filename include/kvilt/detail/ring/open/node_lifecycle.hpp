@@ -67,6 +67,7 @@ public:
         nodes_.drain();
         cluster_.scheduler().stop();
         const auto reserve = opener_.use_reserve();
+        cluster_.scheduler().save_unsettled_nodes();
         (void)begin_generation(); // on failure, closing the affected node reports the error
         std::vector<std::unique_ptr<Node>> members;
         std::vector<std::shared_ptr<NodeDisk>> disks;
@@ -96,6 +97,8 @@ public:
         }
         KVILT_CATCH(...) {}
         cluster_.scheduler().stop();
+        KVILT_TRY_BLOCK { cluster_.scheduler().save_unsettled_nodes(); }
+        KVILT_CATCH(...) {}
         for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
             const std::unique_ptr<Node> member = nodes_.slot(NodeId{node}).detach();
             if (member == nullptr || nodes_.slot(NodeId{node}).lacks_dropped_writes()) continue;

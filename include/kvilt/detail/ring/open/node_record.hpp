@@ -1,12 +1,13 @@
 // In-memory state that an open ring keeps about each node, for the admin interface and for maintenance.
 #pragma once
 
-#include <kvilt/core/error.hpp>
+#include <kvilt/core/result.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <atomic>
 #include <cstdint>
+#include <mutex>
 #include <optional>
 #include <string>
 
@@ -34,6 +35,9 @@ struct NodeRecord {
     std::uint64_t next_catch_up_us = 0;      // earliest time at which to repeat a failed catch-up with its leaders
 };
 
+// The maintenance tasks that concern no single node.
+enum class MaintenanceTask : std::uint8_t { anti_entropy, move_shards };
+
 // Ring-wide state shared by repair and membership changes.
 template <ThreadsTag Threads>
 struct RingUpkeep {
@@ -43,6 +47,18 @@ struct RingUpkeep {
     typename Threads::template Atomic<std::uint32_t> changes{0};   // membership changes in progress
     // Held by maintenance and membership changes for one unit of work. Locked before the operator's mutex.
     [[no_unique_address]] typename Threads::Mutex members_mutex{};
+
+    // The result of each task's latest run, for health().
+    void note_outcome(MaintenanceTask task, const Result<void>& result) {
+        const std::lock_guard lock(outcomes_mutex);
+        outcomes[static_cast<std::size_t>(task)] = result;
+    }
+    Result<void> outcome(MaintenanceTask task) {
+        const std::lock_guard lock(outcomes_mutex);
+        return outcomes[static_cast<std::size_t>(task)];
+    }
+    typename Threads::Mutex outcomes_mutex{};
+    Result<void> outcomes[2]{};
 };
 
 } // namespace kvilt::cluster

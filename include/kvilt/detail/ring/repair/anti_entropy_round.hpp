@@ -18,11 +18,11 @@ public:
         : cluster_(cluster), dirty_(cluster), is_full_(is_full || dirty_.has_dropped_hints()) {}
 
     bool is_full() const noexcept { return is_full_; }
-    bool failed() const noexcept { return failed_; }
+    const Result<void>& result() const noexcept { return result_; } // the latest error
 
     bool has_work() const {
         for (std::uint32_t node = 0; node < cluster_.placement().nodes(); ++node)
-            if (is_wanted(NodeId{node})) return true;
+            if (is_wanted(NodeId{node}) && !cluster_.node_slot(NodeId{node}).is_failing()) return true;
         return false;
     }
 
@@ -32,7 +32,7 @@ public:
             while (cursor_.first < cluster_.placement().nodes()) {
                 const NodeId node{cursor_.first++};
                 if (!cluster_.node_slot(node).is_running() || !is_wanted(node)) continue;
-                if (!repairer.repair_followers(node, work)) failed_ = true;
+                if (auto repaired = repairer.repair_followers(node, work); !repaired) result_ = std::move(repaired);
                 return true;
             }
         } else {
@@ -44,7 +44,7 @@ public:
                 return true;
             }
         }
-        if (!failed_) dirty_.mark_clean();
+        if (result_) dirty_.mark_clean();
         return false;
     }
 
@@ -53,7 +53,7 @@ private:
 
     // The error does not say which node has the damage, so both are scrubbed.
     void note_failure(NodeId a, NodeId b, const Error& error) {
-        failed_ = true;
+        result_ = std::unexpected(error);
         if (error != Errc::corruption && error != Errc::io) return;
         for (const NodeId node : {a, b})
             cluster_.node_slot(node).change_record([](NodeRecord& record) { record.must_be_checked = true; });
@@ -62,7 +62,7 @@ private:
     Cluster<Ring>& cluster_;
     DirtyReplicas<Cluster<Ring>> dirty_;
     bool is_full_;
-    bool failed_ = false;
+    Result<void> result_{};
     typename ReplicaRepairer<Ring>::Cursor cursor_{};
 };
 

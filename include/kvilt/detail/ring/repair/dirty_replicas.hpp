@@ -26,11 +26,12 @@ public:
     }
 
     // Returns true if the node may differ from the other replicas, and a pass could fix that now.
-    bool is_dirty(NodeId node) const {
+    bool is_dirty(NodeId node) const { return reaches_all_peers(node) && may_lack_writes(node); }
+    bool may_lack_writes(NodeId node) const {
         const NodeRecord record = cluster_.node_slot(node).record();
         const Counters& counters = at_start_[node.number];
-        return reaches_all_peers(node) &&
-               (counters.doubts != record.settled_doubts || counters.failed_writes != record.settled_failed_writes);
+        return !cluster_.node_slot(node).is_running() || counters.doubts != record.settled_doubts ||
+               counters.failed_writes != record.settled_failed_writes;
     }
     // Returns true if a node has dropped hints for lack of space, and a pass could fix that now. The targets of those
     // hints are unknown, so every node must be running and connected.

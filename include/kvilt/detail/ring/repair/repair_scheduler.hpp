@@ -18,7 +18,7 @@
 #include <kvilt/detail/ring/repair/anti_entropy_round.hpp>
 #include <kvilt/detail/ring/repair/expiry_reclaimer.hpp>
 #include <kvilt/detail/ring/repair/rebuild.hpp>
-#include <kvilt/ring/maintain_options.hpp>
+#include <kvilt/replication/maintain_options.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -37,11 +37,10 @@ public:
 
     explicit RepairScheduler(Cluster<Ring>& cluster) : cluster_(cluster), repairer_(cluster) {}
 
-    // Cancels long-running work and joins the background threads. Call it before the nodes are closed.
+    // Cancels long-running work and joins the background thread. Call it before the nodes are closed.
     void stop() {
         cluster_.upkeep().closing.store(true);
         worker_.reset();
-        healer_.reset();
         scrubber_.reset();
     }
 
@@ -54,23 +53,49 @@ public:
         return run_tasks(options, [this] { return run_next_task(); });
     }
 
-    // Starts the thread that restores nodes after a slow or hung disk, even if the application never calls maintain().
+    // Starts background maintenance as the store's options specify.
     Result<void> start_healing() {
-        KVILT_TRY(kvilt::detail::start_worker(healer_, *cluster_.upkeep().environment.executor, [this] { heal(); }));
-        healer_->tick_every(100ms);
-        return {};
+        MaintenanceSchedule schedule;
+        if constexpr (requires { cluster_.options().replication.maintenance; })
+            schedule = cluster_.options().replication.maintenance;
+        doubt_unsettled_nodes();
+        return run_every(schedule.every, schedule.options);
     }
 
-    // Replaces the previous schedule. An interval of zero or less stops the thread.
+    // Replaces the previous schedule. A ring that isolates its disks calls heal() between the runs, and also if there
+    // are none.
     Result<void> run_every(Duration interval, const MaintainOptions& options) {
+        const bool heals = cluster_.nodes().supervisor() != nullptr;
+        const std::uint64_t interval_us = to_us(interval) == 0 ? to_us(never) : to_us(interval);
+        const std::uint64_t tick_us = heals ? std::min(interval_us, second_us / 10) : interval_us;
+        auto tick = [=, this, began_us = now_us(), ticks = std::uint64_t{0}]() mutable {
+            if (++ticks % (interval_us / tick_us) == 0) return run_in_background(options, now_us() - began_us);
+            heal();
+        };
         const std::lock_guard lock(worker_mutex_);
         std::unique_ptr<Worker> next;
-        if (to_us(interval) != 0)
-            KVILT_TRY(kvilt::detail::start_worker(next, *cluster_.upkeep().environment.executor,
-                                                  [this, options] { run(options); }));
+        if (tick_us != to_us(never))
+            KVILT_TRY(kvilt::detail::start_worker(next, *cluster_.upkeep().environment.executor, tick));
         worker_ = std::move(next);
-        if (worker_ != nullptr) worker_->tick_every(interval);
+        if (worker_ != nullptr) worker_->tick_every(from_us(tick_us));
+        is_scheduled_.store(interval_us != to_us(never));
         return {};
+    }
+    bool is_scheduled() const noexcept { return is_scheduled_.load(); }
+
+    // Call when the ring shuts down. Records which nodes may lack writes, for doubt_unsettled_nodes(). Those nodes may
+    // be unable to record it themselves.
+    void save_unsettled_nodes() {
+        if (!std::exchange(tracks_unsettled_, false)) return;
+        std::string numbers;
+        const DirtyReplicas dirty(cluster_);
+        for (NodeId node{0}; node.number < nodes(); ++node.number)
+            if (cluster_.known(node) && dirty.may_lack_writes(node)) coding::append(numbers, node.number);
+        if (numbers.empty() && !had_unsettled_) return;
+        (void)cluster_.nodes().each([&](NodeId node, Node& member) {
+            return cluster_.nodes().is_congested(node) ? Result<void>()
+                                                       : member.metadata().write_own("unsettled", numbers);
+        });
     }
 
     // ---- On-demand repairs that take operator_mutex(); see the functions of ClusterAdmin that call them
@@ -97,6 +122,7 @@ public:
         else
             KVILT_TRY(reconcile_and_rebuild(work, report));
         dirty.mark_clean();
+        cluster_.upkeep().note_outcome(Task::anti_entropy, {});
         report.hints_delivered = work.hints_delivered;
         report.exchanges = work.comparisons;
         report.cells = work.cells_sent + work.cells_received;
@@ -144,6 +170,7 @@ public:
             slot.set_down_reason(member.error());
             return std::unexpected(std::move(member).error());
         }
+        slot.change_record([](NodeRecord& record) { ++record.doubts; }); // even if it was closed cleanly
         slot.attach(std::move(*member));
         KVILT_TRY(cluster_.lifecycle().share_generations());
         RepairWork work;
@@ -155,6 +182,7 @@ public:
 
 private:
     using Node = Member<Ring>;
+    using Task = MaintenanceTask;
     static constexpr std::uint64_t second_us = 1'000'000;
 
     std::uint32_t nodes() const { return static_cast<std::uint32_t>(cluster_.placement().nodes()); }
@@ -219,14 +247,39 @@ private:
         const std::uint64_t begin_us = now_us();
         do {
             const std::lock_guard members(cluster_.upkeep().members_mutex);
+            task_began_us_ = now_us();
             if (cluster_.upkeep().closing.load() || !do_task()) return report_;
         } while (now_us() - begin_us < to_us(options.time_max) && report_.bytes < options.bytes_max);
         report_.more = true;
         return report_;
     }
 
-    bool run_next_task() {
-        if (restart_stalled_nodes() || catch_up_followers() || recover_nodes() || deliver_hints()) return true;
+    void run_in_background(MaintainOptions options, std::uint64_t scheduled_for_us) {
+        for (Duration* const every : {&options.compare_every, &options.check_every})
+            if (scheduled_for_us < std::min(to_us(*every), 60 * second_us)) *every = never;
+        const std::unique_lock lock(mutex_, std::try_to_lock);
+        if (!lock) return;
+        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        share_ttl_marker();
+        const std::uint64_t drill_us = std::min(5 * second_us, to_us(options.rebuild_after));
+        run_tasks(options, [&] { return run_next_task(drill_us); });
+    }
+
+    void doubt_unsettled_nodes() {
+        tracks_unsettled_ = true;
+        (void)cluster_.nodes().each([&](NodeId, Node& member) -> Result<void> {
+            KVILT_TRY_ASSIGN(numbers, member.metadata().read_text("unsettled"));
+            had_unsettled_ = had_unsettled_ || !numbers.empty();
+            for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(numbers))
+                if (cluster_.known(NodeId{number}))
+                    cluster_.node_slot(NodeId{number}).change_record([](NodeRecord& record) { ++record.doubts; });
+            return {};
+        });
+    }
+
+    // A node stays down for `drill_us` after ClusterAdmin::crash(), so that the caller can observe the outage.
+    bool run_next_task(std::uint64_t drill_us = 0) {
+        if (restart_stalled_nodes() || catch_up_followers() || recover_nodes(drill_us) || deliver_hints()) return true;
         return (is_none_congested() && (move_shards() || run_anti_entropy() || purge() || reclaim_expired())) ||
                scrub_files();
     }
@@ -240,11 +293,15 @@ private:
         const std::unique_lock lock(mutex_, std::try_to_lock);
         if (!lock) return;
         const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        share_ttl_marker();
+        run_tasks({.bytes_max = 16_MiB, .compare_every = never},
+                  [this] { return restart_stalled_nodes() || catch_up_followers() || repair_missed_writes(); });
+    }
+
+    void share_ttl_marker() {
         if constexpr (marks_first_ttl<typename Ring::Conflict>)
             if (cluster_.ttl_state().in_use() && !std::exchange(has_shared_ttl_marker_, true))
                 cluster_.lifecycle().share_ttl_marker();
-        run_tasks({.bytes_max = 16_MiB, .compare_every = never},
-                  [this] { return restart_stalled_nodes() || catch_up_followers() || repair_missed_writes(); });
     }
 
     bool repair_missed_writes() {
@@ -314,7 +371,7 @@ private:
 
     // ---- Nodes that are down or read-only
 
-    bool recover_nodes() {
+    bool recover_nodes(std::uint64_t drill_us) {
         if (now_us() >= next_file_probe_us_) detect_deleted_files();
         for (std::uint32_t number = 0; number < nodes(); ++number) {
             const NodeId node{number};
@@ -327,9 +384,10 @@ private:
             bool is_healthy = true;
             const bool running = cluster_.node_slot(node).with([&](Node& member) {
                 if (member.failed_writes() > record.settled_failed_writes) (void)member.engine().check_present();
-                is_healthy = member.engine().healthy() && member.knows_members();
+                is_healthy = member.can_write() && !member.engine().device_full() && member.knows_members();
             });
             if ((running ? is_healthy : record.stopped) || !is_none_congested()) continue;
+            if (!running && !record.down_reason && cluster_.node_slot(node).down_us() < drill_us) continue;
             note_attempt(node, running ? resume(node) : start(node));
             return true;
         }
@@ -344,21 +402,25 @@ private:
                 slot.with([](Node& member) { (void)member.engine().check_present(); });
     }
 
-    // Applies exponential backoff after a failure, up to five minutes.
+    // A disk may recover at any moment, so a failed attempt is repeated soon, but less often if it is expensive.
+    // Damage that could not be repaired rarely goes away, and gets exponential backoff of up to five minutes.
     void note_attempt(NodeId node, const Result<void>& result) {
+        if (result) next_round_us_ = next_move_us_ = 0; // the node may have been the obstacle
         cluster_.node_slot(node).change_record([&](NodeRecord& record) {
             if (!result && record.attempts == 0) record.failing_since_us = now_us();
             record.attempts = result ? 0 : record.attempts + 1;
             record.why_not_mended = result ? std::optional<Error>() : result.error();
-            const std::uint64_t wait_us = second_us << std::min<std::uint64_t>(record.attempts, 9);
+            const bool is_lasting = !result && result.error() == Errc::corruption;
+            const std::uint64_t wait_us =
+                (second_us / 2 << std::min<std::uint64_t>(record.attempts, is_lasting ? 10 : 1)) +
+                2 * (now_us() - task_began_us_);
             record.next_attempt_us = result ? 0 : now_us() + std::min(wait_us, 300 * second_us);
         });
     }
 
     Result<void> resume(NodeId node) {
         Result<void> resumed;
-        if constexpr (P::on_disk)
-            cluster_.node_slot(node).with([&](Node& member) { resumed = member.engine().resume(); });
+        if constexpr (P::on_disk) resumed = resume_engine(node);
         if constexpr (members_can_change<Ring>)
             if (resumed) resumed = cluster_.members().catch_up_if_behind();
         report_.started += resumed.has_value();
@@ -368,12 +430,30 @@ private:
         return rebuild_if_due(node, record.attempts == 0 ? 0 : now_us() - record.failing_since_us, resumed);
     }
 
+    // Restarts the node if its disk works but its open files do not, as after a remount.
+    Result<void> resume_engine(NodeId node) {
+        KVILT_TRY(cluster_.opener().probe_disk(node)); // each failed resume() would leave a file behind
+        auto& slot = cluster_.node_slot(node);
+        Result<void> resumed;
+        const std::lock_guard lock(cluster_.operator_mutex());
+        slot.with([&](Node& member) {
+            resumed = member.engine().resume();
+            // Only a successful write shows an engine that its disk is no longer full.
+            if (resumed) resumed = member.metadata().write_text("probe", "1");
+            if (resumed && !member.can_write()) resumed = failure(Errc::full, "resume node", "it still rejects writes");
+        });
+        if (resumed || resumed.error() == Errc::full || resumed.error() == Errc::corruption) return resumed;
+        if (slot.record().attempts == 0 || !cluster_.opener().probe_disk(node)) return resumed;
+        KVILT_TRY(cluster_.lifecycle().check_stoppable(node));
+        (void)slot.detach();
+        return start_unless_stopped(node);
+    }
+
     // Returns true if the disk of a running node has been swapped or its files have been deleted.
     bool has_lost_files(NodeId node) const {
         if constexpr (P::on_disk) {
-            const auto& opener = cluster_.opener();
-            const auto exists = engine::Manifest::exists(opener.files(), opener.directory_of(node));
-            return exists && !*exists;
+            const Result<void> probed = cluster_.opener().probe_disk(node);
+            return !probed && probed.error() == Errc::not_found;
         }
         return false;
     }
@@ -384,7 +464,7 @@ private:
         {
             const std::lock_guard lock(cluster_.operator_mutex());
             started = start_unless_stopped(node);
-            if (!started) was_half_rebuilt = is_half_rebuilt(node);
+            if (!started && started.error() == Errc::not_found) was_half_rebuilt = is_half_rebuilt(node);
         }
         senders_done_ = 0; // other nodes may hold hints for it
         report_.started += started.has_value();
@@ -439,6 +519,7 @@ private:
             MoveReport moved;
             const Result<void> done = MemberChanges<Ring>(cluster_).move_next(moved);
             next_move_us_ = done ? 0 : now_us() + 60 * second_us; // a node may be down or full
+            cluster_.upkeep().note_outcome(Task::move_shards, done);
             report_.shards_moved += moved.shards;
             report_.cells += moved.cells;
             report_.bytes += moved.bytes;
@@ -457,22 +538,25 @@ private:
             const std::uint64_t every_us = to_us(options_.compare_every);
             const bool is_recent = last_full_round_us_ && now_us() - *last_full_round_us_ < every_us;
             round_.emplace(cluster_, !is_recent && is_due("compared", every_us));
+            round_work_us_ = 0;
             if (!round_->has_work()) {
+                cluster_.upkeep().note_outcome(Task::anti_entropy, {});
                 round_.reset();
                 return false;
             }
         }
         bool is_over = false;
         run_repair([&](RepairWork& work) { is_over = !round_->step(repairer_, work); });
+        round_work_us_ += now_us() - task_began_us_;
         if (is_over) end_round();
         return true;
     }
 
     void end_round() {
-        if (round_->failed()) {
-            // With a supervisor, a round also fails if a disk stalls briefly, so the first retries come sooner.
-            const std::uint64_t first_wait_us = (cluster_.nodes().supervisor() != nullptr ? 1 : 60) * second_us;
-            next_round_us_ = now_us() + std::min(first_wait_us << std::min(failed_rounds_++, 12U), 3'840 * second_us);
+        cluster_.upkeep().note_outcome(Task::anti_entropy, round_->result());
+        if (!round_->result()) {
+            const std::uint64_t wait_us = second_us << std::min(failed_rounds_++, 12U);
+            next_round_us_ = now_us() + std::min(wait_us, second_us + 10 * round_work_us_);
         } else {
             failed_rounds_ = 0;
             if (round_->is_full()) {
@@ -568,7 +652,9 @@ private:
 
     // A read error may only mean that the device was briefly disconnected, so it must occur twice to cause a rebuild.
     bool must_rebuild(NodeId node, const Error& error) const {
-        return error == Errc::corruption || (is_damage(error) && cluster_.node_slot(node).record().attempts != 0);
+        if (error == Errc::corruption) return true;
+        return is_damage(error) && cluster_.node_slot(node).record().attempts != 0 &&
+               cluster_.opener().probe_disk(node);
     }
 
     // By default all other nodes must be running, so that they can receive the data that only the damaged node has.
@@ -604,9 +690,13 @@ private:
     std::uint64_t missed_writes_ = 0; // the total over all nodes when heal() last checked
     bool is_repairing_ = false;       // heal() is still repairing those writes
     bool has_shared_ttl_marker_ = false;
-    // Declared last, because their threads use the other fields.
+    bool tracks_unsettled_ = false;
+    bool had_unsettled_ = false;
+    std::uint64_t task_began_us_ = 0;
+    std::uint64_t round_work_us_ = 0; // the time spent on the current round
+    typename P::Threads::template Atomic<bool> is_scheduled_{false};
+    // Declared last, because its thread uses the other fields.
     std::unique_ptr<Worker> worker_{};
-    std::unique_ptr<Worker> healer_{};
 };
 
 } // namespace kvilt::cluster

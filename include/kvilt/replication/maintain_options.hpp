@@ -49,6 +49,20 @@ struct MaintainOptions {
     Duration check_every = 30 * 24h;
 };
 
+/// Controls the background maintenance of a ring. Set it through `.replication.maintenance` in the store's options.
+///
+/// It applies to on-disk rings with `threads::Many` if Executor::dedicates_threads() is true, as it is by default.
+/// Other rings need calls to ClusterAdmin::maintain().
+struct MaintenanceSchedule {
+    /// The interval between runs. A longer one leaves more time for requests, but repairs take longer. Zero or
+    /// kvilt::never turns maintenance off; the ring then recovers by itself only from slow and hung disks.
+    Duration every = 100ms;
+
+    /// The budget and the tasks of each run. A full anti-entropy round or scrub that is overdue when the ring opens
+    /// waits for up to a minute, so that short-lived processes do not start it again and again.
+    MaintainOptions options{};
+};
+
 /// The work done by one call to ClusterAdmin::maintain().
 struct MaintainReport {
     std::uint64_t started = 0;         ///< Nodes restarted because they were down or had stopped accepting writes.
