@@ -62,7 +62,8 @@ inline constexpr Text layers[] = {
     "front",
     "database",
     "collections",
-    "ring remote transfer salvage secondary",
+    "salvage",
+    "ring remote transfer secondary",
     "backup",
 };
 

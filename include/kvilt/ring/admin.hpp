@@ -537,14 +537,19 @@ private:
         for (const NodeId node : nodes) KVILT_TRY(check(node));
         cluster::Rebuild<Ring> rebuild(*cluster_, accepted);
         std::vector<NodeId> damaged;
+        const std::vector<NodeId> repaired = cluster_->scheduler().repair_before_rebuilding(nodes, accepted);
         for (const NodeId node : nodes)
-            if (cluster_->node_slot(node).is_running())
+            if (std::find(repaired.begin(), repaired.end(), node) != repaired.end())
+                continue;
+            else if (cluster_->node_slot(node).is_running())
                 damaged.push_back(node);
             else
                 KVILT_TRY(rebuild.run(node));
         for (const NodeId node : damaged) KVILT_TRY(rebuild.run(node));
         for (const NodeId node : nodes) cluster_->scheduler().deliver_hints_to(node);
-        return rebuild.report();
+        RebuildReport report = rebuild.report();
+        report.rebuilt.insert(report.rebuilt.begin(), repaired.begin(), repaired.end());
+        return report;
     }
 
     detail::BackendRef<Cluster> cluster_;

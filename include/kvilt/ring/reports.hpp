@@ -35,19 +35,20 @@ enum class ProblemKind : std::uint8_t {
     /// The node may have missed writes because it was down, partitioned, unable to write or not closed cleanly, and
     /// anti-entropy has not checked it since.
     replicas_differ,
-    tombstones_kept,  ///< Tombstones cannot be purged until all nodes are running.
-    under_replicated, ///< Some keys lack replicas because a node was removed or the replication factor was raised.
-    moves_waiting,    ///< A membership change was interrupted, and some shards have yet to move.
-    node_outdated,    ///< The node missed a membership change and is not serving requests.
-    node_full,        ///< The node's disk is full.
-    node_incomplete,  ///< An interrupted membership change left the node without the data for some of its shards.
-    node_slow,        ///< The node's disk is much slower than the others, or hung. Problem::text gives its latency.
+    tombstones_kept,    ///< Tombstones cannot be purged until all nodes are running.
+    under_replicated,   ///< Some keys lack replicas because a node was removed or the replication factor was raised.
+    moves_waiting,      ///< A membership change was interrupted, and some shards have yet to move.
+    node_outdated,      ///< The node missed a membership change and is not serving requests.
+    node_full,          ///< The node's disk is full.
+    node_incomplete,    ///< An interrupted membership change left the node without the data for some of its shards.
+    node_slow,          ///< The node's disk is much slower than the others, or hung. Problem::text gives its latency.
+    maintenance_failed, ///< A maintenance task has failed and will be repeated. Problem::text gives the error.
 };
 
 /// One problem reported by ClusterAdmin::health().
 struct Problem {
     ProblemKind kind{};     ///< The kind of problem, for use by programs.
-    NodeId node{};          ///< The affected node, or `no_node` for `under_replicated` and `moves_waiting`.
+    NodeId node{};          ///< The affected node, or `no_node` if the problem concerns the whole ring.
     NodeId other = no_node; ///< The second node for `nodes_cut_off`; otherwise `no_node`.
     std::string text{};     ///< A sentence that describes the problem and how it can be resolved.
 

@@ -8,3 +8,5 @@
 #include <kvilt/detail/ring/membership/members_file.ipp>
 #include <kvilt/detail/ring/open/node_directories.ipp>
 #include <kvilt/detail/ring/placement/load_plan.ipp>
+#include <kvilt/detail/ring/repair/replica_source.ipp>
+#include <kvilt/detail/ring/repair/staged_files.ipp>

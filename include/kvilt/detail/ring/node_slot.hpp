@@ -62,6 +62,11 @@ public:
         change_record([&](NodeRecord& record) { record.down_reason = why; });
     }
 
+    // Reports damage to health() and to maintenance. Ignores other errors.
+    void note_error(const Error& error) {
+        if (is_damage(error)) change_record([&](NodeRecord& record) { record.damage = error; });
+    }
+
     // A thread may use member() while it holds a CallGuard that converts to true.
     InFlightCalls<Threads>& in_flight() noexcept { return in_flight_; }
 
@@ -110,7 +115,7 @@ protected:
                       .runs = record.runs + 1,
                       .doubts = record.doubts + in_doubt,
                       .settled_doubts = settled,
-                      .must_be_checked = record.must_be_checked && !is_first_run};
+                      .damage = is_first_run ? std::nullopt : record.damage};
         });
     }
     void record_stop() {
@@ -172,6 +177,18 @@ public:
         if constexpr (isolates_disks<Ring>)
             if (isolation_) isolation_->begin_run(isolated_disk_of(member_->engine()).shared_from_this());
         if (opens) this->open();
+    }
+
+    // Undoes detach(). The node has missed writes in the meantime.
+    void reattach(std::unique_ptr<Member<Ring>> member) {
+        NodeRecord before = this->record();
+        attach(std::move(member));
+        this->change_record([&](NodeRecord& record) {
+            before.down_reason.reset();
+            before.runs = record.runs;
+            before.doubts = record.doubts + 1;
+            record = before;
+        });
     }
 
     // Closes the slot, waits for calls in flight, and returns the node, or null if it was down.

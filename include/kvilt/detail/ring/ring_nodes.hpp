@@ -150,7 +150,9 @@ public:
         Result<void> first;
         const auto visit = [&](std::uint32_t number, SlotBase& slot) {
             static_cast<NodeSlot<Ring>&>(slot).with([&](Node& member) {
-                if (auto result = act(NodeId{number}, member); !result && first) first = std::move(result);
+                Result<void> result = act(NodeId{number}, member);
+                if (!result && result.error() == Errc::corruption) slot.note_error(result.error());
+                if (!result && first) first = std::move(result);
             });
         };
         if constexpr (members_can_change<Ring> && Ring::Threads::many) {

@@ -161,12 +161,16 @@ KVILT_DECL void LogScanner::add_gap(const std::string& path, std::size_t offset,
     if (!gaps_.empty() && gaps_.back().file == path && offset == 0) return;
     gaps_.push_back({.kind = SalvageLoss::Kind::commits, .file = path, .offset = offset});
     if (bytes.size() < Frame::header_bytes) return;
-    bytes = bytes.substr(Frame::header_bytes, coding::load<std::uint32_t>(bytes.data() + 4));
+    const Bytes rest = bytes.substr(Frame::header_bytes);
+    bytes = rest.substr(0, coding::load<std::uint32_t>(bytes.data() + 4));
+    const std::size_t frame_bytes = bytes.size();
     while (LogRecord::well_formed(bytes)) {
         const auto* const record = reinterpret_cast<const LogRecord*>(bytes.data());
         if (record->sequence() != 0) gaps_.back().probable_keys.emplace_back(record->key());
         bytes.remove_prefix(record->bytes());
     }
+    gaps_.back().is_one_frame =
+        !gaps_.back().probable_keys.empty() && bytes.empty() && table_file::zeros(rest.substr(frame_bytes));
 }
 
 KVILT_DECL void LogScanner::close_gaps(Sequence last) {

@@ -386,8 +386,9 @@ TEST_CASE("repair() rebuilds a node whose files are damaged but not while anothe
         const auto refused = cluster.repair();
         REQUIRE(!refused);
         CHECK(refused.error().message().contains("node 3 is also lost"));
-        cluster.rebuild(NodeId{3}).value();
-        CHECK(cluster.repair().value().rebuilt == 1);
+        cluster.rebuild(NodeId{3}).value(); // first repairs the node from which it must copy
+        CHECK(store.verify().has_value());
+        CHECK(cluster.repair().value().rebuilt == 0);
     }
     check_all(store);
 }

@@ -50,7 +50,7 @@ protected:
         non_voters_ = lost;
         if (without != no_node) non_voters_.push_back(without);
         needed_ = voters_.size() / 2 + 1;
-        if (!lost.empty())
+        if (!non_voters_.empty())
             needed_ = std::min(
                 needed_, static_cast<std::size_t>(std::count_if(voters_.begin(), voters_.end(), [&](NodeId voter) {
                     return !among(non_voters_, voter);

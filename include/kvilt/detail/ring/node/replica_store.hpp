@@ -233,6 +233,7 @@ public:
     [[gnu::always_inline]] StoredKey stored(ShardId shard, Bytes key) const {
         return StoredKey::data(shards_.number(shard), key);
     }
+    Range stored_range(ShardId shard) const { return range_from(shard, {}); }
     engine::EngineOf<P>& engine() noexcept { return engine_; }
     Tree& tree() noexcept { return tree_; }
     const Tree& tree() const noexcept { return tree_; }

@@ -53,6 +53,14 @@ public:
     std::vector<std::unique_ptr<Engine>> take_engines() noexcept { return std::move(engines_); }
     const std::optional<Error>& down_reason(NodeId node) const noexcept { return down_reason_[node.number]; }
 
+    // The number of nodes that corruption has kept from opening. Valid until take_engines().
+    std::size_t damaged_nodes() const noexcept {
+        std::size_t count = 0;
+        for (std::size_t node = 0; node < engines_.size(); ++node)
+            count += engines_[node] == nullptr && down_reason_[node] && *down_reason_[node] == Errc::corruption;
+        return count;
+    }
+
     // Call once all nodes of a new store have started.
     Result<void> create_manifest() {
         if constexpr (P::on_disk) {
@@ -139,6 +147,20 @@ public:
         KVILT_TRY(check_not_hung(node));
         KVILT_TRY_ASSIGN(isolated, isolated_file_system(node));
         return (isolated != nullptr ? *isolated : files()).open_directory(directory_of(node));
+    }
+    // Creates an engine in a subdirectory of the node, whose name starts with a slash.
+    Result<std::unique_ptr<Engine>> create_engine_below(NodeId node, const char* subdirectory) const
+        requires P::on_disk
+    {
+        engine::OptionsOf<P> options = options_;
+        options.create = options.error_if_exists = true;
+        KVILT_TRY_ASSIGN(disk, files_of(node));
+        const std::string path = directory_of(node) + subdirectory;
+        if (disk->status(directory_of(node)) && !disk->status(path))
+            KVILT_TRY(engine::StorePermissions(*disk, directory_of(node)).create_directory(*disk, path));
+        Environment environment = disk_.environment;
+        environment.files = disk.get();
+        return Engine::open(options, path, environment);
     }
     // Checks that the node's disk accepts writes. Errc::not_found: the node's files are not there.
     Result<void> probe_disk(NodeId node) const
@@ -253,6 +275,7 @@ protected:
     Result<void> check_any_open(const PlacementBase& placement) const {
         for (const auto& engine : engines_)
             if (engine != nullptr) return {};
+        if (damaged_nodes() > 1) return {}; // they may be able to repair each other
         std::uint32_t first = 0;
         while (!placement.is_member(NodeId{first})) ++first;
         Error why = *down_reason_[first];
@@ -300,7 +323,8 @@ protected:
                 engines_[node].reset();
             }
         }
-        ring_identity_->assign_ring_id(*environment_.random);
+        for (const auto& engine : engines_) // otherwise, the id may yet be found in the files of a damaged node
+            if (engine != nullptr) ring_identity_->assign_ring_id(*environment_.random);
         for (std::uint32_t node = 0; node < engines_.size(); ++node) {
             if (engines_[node] == nullptr) continue;
             Result<void> written = directories_.owner(NodeId{node}).claim();

@@ -43,7 +43,10 @@ public:
         KVILT_TRY(isolate_disks());
         KVILT_TRY(opener_.begin(nodes_.placement()));
         nodes_.grow(nodes_.placement().nodes());
+        const bool may_lack_quorum = opener_.damaged_nodes() > 1;
         KVILT_TRY(start_nodes());
+        cluster_.scheduler().doubt_unsettled_nodes();
+        if (may_lack_quorum) KVILT_TRY(cluster_.scheduler().repair_at_open());
         KVILT_TRY(opener_.create_manifest());
         if (marks_first_ttl<C> && cluster_.ttl_state().in_use()) KVILT_TRY(opener_.add_ttl_marker());
         (void)share_generations(); // a node that misses them learns them later

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <atomic>
@@ -27,12 +28,15 @@ struct NodeRecord {
     std::uint64_t settled_refusals = 0;      // refused hints before that anti-entropy round
     std::uint64_t settled_failed_writes = 0; // failed writes before that anti-entropy round
     std::uint64_t settled_corruptions = 0;   // corruption errors before the last scrub
-    bool must_be_checked = false;            // anti-entropy has encountered corrupt data
+    std::optional<Error> damage{};           // found outside a request, and not yet repaired or disproved by a scrub
+    std::uint64_t doubts_after_repair = 0;   // `doubts`, if the node has missed writes only while it was being repaired
     std::uint64_t next_attempt_us = 0;       // earliest time of the next attempt to heal the node
     std::uint64_t attempts = 0;              // failed attempts since the last success
     std::optional<Error> why_not_mended{};   // error of the latest failed attempt
     std::uint64_t failing_since_us = 0;      // time of the first of those attempts
     std::uint64_t next_catch_up_us = 0;      // earliest time at which to repeat a failed catch-up with its leaders
+
+    bool is_down_with_damage() const noexcept { return down_reason && is_damage(*down_reason); }
 };
 
 // The maintenance tasks that concern no single node.

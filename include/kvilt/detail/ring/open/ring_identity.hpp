@@ -99,6 +99,13 @@ public:
         return adopt(node, stored, directory);
     }
 
+    // Like load() and check_current(), for a record that was read from the files of a damaged node.
+    Result<void> admit(NodeId node, Bytes encoded, const std::string& directory) {
+        auto stored = RingRecord::decode(encoded, initial_nodes_);
+        KVILT_TRY(adopt(node, stored, directory));
+        return check_current(node);
+    }
+
     static Result<void> refuse_copies(const std::string& directory, std::size_t stored, std::size_t wanted) {
         return failure(Errc::incompatible, "open node",
                        directory + " belongs to a ring with replication factor " + std::to_string(stored) +

@@ -31,16 +31,17 @@ public:
         if constexpr (Ring::has_leader) {
             while (cursor_.first < cluster_.placement().nodes()) {
                 const NodeId node{cursor_.first++};
-                if (!cluster_.node_slot(node).is_running() || !is_wanted(node)) continue;
+                if (!cluster_.node_slot(node).is_running() || !is_wanted(node) || postpones(node)) continue;
                 if (auto repaired = repairer.repair_followers(node, work); !repaired) result_ = std::move(repaired);
                 return true;
             }
         } else {
             const auto is_pair_wanted = [&](NodeId a, NodeId b) {
-                return (is_wanted(a) || is_wanted(b)) && repairer.can_communicate(a, b);
+                return (is_wanted(a) || is_wanted(b)) && repairer.can_communicate(a, b) && !postpones(a) &&
+                       !postpones(b);
             };
             if (const auto compared = repairer.reconcile_next({.by_shard = true}, cursor_, is_pair_wanted, work)) {
-                if (!compared->result) note_failure(compared->node, compared->peer, compared->result.error());
+                if (!compared->result) result_ = compared->result;
                 return true;
             }
         }
@@ -51,12 +52,11 @@ public:
 private:
     bool is_wanted(NodeId node) const { return is_full_ || dirty_.is_dirty(node); }
 
-    // The error does not say which node has the damage, so both are scrubbed.
-    void note_failure(NodeId a, NodeId b, const Error& error) {
-        result_ = std::unexpected(error);
-        if (error != Errc::corruption && error != Errc::io) return;
-        for (const NodeId node : {a, b})
-            cluster_.node_slot(node).change_record([](NodeRecord& record) { record.must_be_checked = true; });
+    // A node that cannot write is skipped, and stays dirty so that it is compared once it has recovered.
+    bool postpones(NodeId node) {
+        if (!cluster_.node_slot(node).is_failing()) return false;
+        cluster_.node_slot(node).change_record([](NodeRecord& record) { ++record.doubts; });
+        return true;
     }
 
     Cluster<Ring>& cluster_;

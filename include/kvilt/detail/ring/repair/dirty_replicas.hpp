@@ -18,6 +18,7 @@ public:
         for (std::uint32_t node = 0; node < cluster.placement().nodes(); ++node) {
             Counters& counters =
                 at_start_.emplace_back(Counters{.doubts = cluster.node_slot(NodeId{node}).record().doubts});
+            counters.runs = cluster.node_slot(NodeId{node}).record().runs;
             cluster.node_slot(NodeId{node}).with([&](auto& member) {
                 counters.dropped_hints = member.hints().dropped();
                 counters.failed_writes = member.failed_writes();
@@ -49,8 +50,9 @@ public:
     void mark_clean() {
         const bool dropped_hints = has_dropped_hints();
         for (std::uint32_t node = 0; node < at_start_.size(); ++node)
-            if (reaches_all_peers(NodeId{node}))
+            if (reaches_all_peers(NodeId{node}) && !cluster_.node_slot(NodeId{node}).is_failing())
                 cluster_.node_slot(NodeId{node}).change_record([&](auto& record) {
+                    if (record.runs != at_start_[node].runs) return; // its counters have started again
                     record.settled_doubts = at_start_[node].doubts;
                     record.settled_failed_writes = at_start_[node].failed_writes;
                     if (dropped_hints) record.settled_refusals = at_start_[node].dropped_hints;
@@ -62,6 +64,7 @@ private:
         std::uint64_t doubts = 0;
         std::uint64_t dropped_hints = 0;
         std::uint64_t failed_writes = 0;
+        std::uint64_t runs = 0;
     };
 
     bool reaches_all_peers(NodeId node) const {

@@ -24,8 +24,15 @@ public:
     explicit HealthCheck(Cluster& cluster) : cluster_(cluster) {}
 
     std::vector<Problem> run() {
-        for (std::uint32_t node = 0; node < nodes(); ++node)
-            if (cluster_.known(NodeId{node}) && !check_running(NodeId{node})) check_down(NodeId{node});
+        for (NodeId node{0}; node.number < nodes(); ++node.number) {
+            if (!cluster_.known(node)) continue;
+            const std::size_t first = problems_.size();
+            if (!check_running(node)) check_down(node);
+            if (const auto why = cluster_.node_slot(node).record().why_not_mended)
+                add_failure(first, node, "the last maintenance of " + name_of(node), *why);
+        }
+        if (const auto compared = cluster_.upkeep().outcome(MaintenanceTask::anti_entropy); !compared)
+            add_failure(problems_.size(), no_node, "anti-entropy", compared.error());
         if (cluster_.network().any_cut()) check_links();
         if (cluster_.members().members_are_changing()) check_moves();
         return std::move(problems_);
@@ -55,22 +62,20 @@ private:
             if (check_disk(node, record)) return;
             if (const auto writable = member.engine().check_writable(); !writable)
                 add(ProblemKind::node_read_only, node,
-                    name_of(node) + " is read-only: " + writable.error().subject + if_disk_lost);
+                    name_of(node) + " is read-only: " + writable.error().subject + "; " + maintenance() +
+                        " tries to resume or repair it" + if_disk_lost);
             if (member.engine().device_full())
                 add(ProblemKind::node_full, node,
                     name_of(node) +
                         " is rejecting writes because its disk is full: free some space, or move the node to a larger "
-                        "disk with replace() or by copying its directory while the store is closed");
+                        "disk " +
+                        (members_can_change<typename Cluster::Ring> ? "with replace() or " : "") +
+                        "by copying its directory while the store is closed");
             if (!member.knows_members())
                 add(ProblemKind::node_outdated, node,
                     name_of(node) +
                         " missed a membership change and is not serving requests: call maintain() or continue_moves()");
-            if (member.corruption_errors() > record.settled_corruptions)
-                add(ProblemKind::node_damaged, node,
-                    name_of(node) + " has encountered corrupt data " +
-                        count(member.corruption_errors() - record.settled_corruptions, "time") +
-                        ", and other replicas served those requests: call maintain() or scrub(), which rebuild the "
-                        "node if its files are damaged");
+            check_damage(node, record, member.corruption_errors());
             if (const std::uint64_t hints = member.hints().count(); hints != 0)
                 add(ProblemKind::hints_waiting, node,
                     name_of(node) + " is holding hints for " + count(hints, "write") +
@@ -86,15 +91,37 @@ private:
                 add(ProblemKind::replicas_differ, node,
                     name_of(node) + " failed to store " +
                         count(member.failed_writes() - record.settled_failed_writes, "write") +
-                        " that other nodes accepted: the next maintain() checks its files and compares it with the "
-                        "other replicas" +
+                        ": once it can write, " + maintenance() + " compares it with the other replicas" +
                         if_disk_lost);
             else if (record.doubts != record.settled_doubts)
                 add(ProblemKind::replicas_differ, node,
                     name_of(node) +
-                        " was down, unreachable or stopped without close(), and may be missing writes: reads also "
-                        "query other nodes until the next maintain() or repair() compares it with them");
+                        " was down, slow, unreachable or stopped without close(), and may be missing writes: reads "
+                        "from a single replica can be stale until " +
+                        maintenance() + " or repair() compares it with the others");
         });
+    }
+
+    void check_damage(NodeId node, const NodeRecord& record, std::uint64_t errors) {
+        if (!record.damage && errors <= record.settled_corruptions) return;
+        add(ProblemKind::node_damaged, node,
+            name_of(node) + " has encountered corrupt data or I/O errors (" +
+                (record.damage ? record.damage->reason()
+                               : "in " + count(errors - record.settled_corruptions, "request")) +
+                "): " + maintenance() + " verifies its files and repairs them from the other replicas");
+    }
+
+    std::string maintenance() const {
+        return cluster_.scheduler().is_scheduled() ? "background maintenance" : "the next maintain()";
+    }
+
+    // Appends the error of a maintenance task to the first problem since `first`, or reports it separately.
+    void add_failure(std::size_t first, NodeId node, const std::string& task, const Error& error) {
+        if (first == problems_.size())
+            add(ProblemKind::maintenance_failed, node,
+                task + " failed, and " + maintenance() + " tries again: " + error.reason());
+        else if (!problems_[first].text.contains(error.reason()))
+            problems_[first].text += "; " + task + " failed: " + error.reason();
     }
 
     // Returns true if the disk has been fenced, which makes all other problems of the node irrelevant.
@@ -112,29 +139,33 @@ private:
         add(ProblemKind::node_slow, node,
             name_of(node) + " is suspect because its disk (" + record.directory + ") has a latency of " +
                 std::to_string(isolated->latency_us() / 1'000) +
-                " ms: requests avoid it, and it returns by itself if the disk recovers; otherwise replace() it");
+                " ms: requests avoid it, and it returns by itself if the disk recovers" + if_disk_stays_slow);
         return isolated->is_fenced();
     }
 
     void check_down(NodeId node) {
         const NodeRecord record = cluster_.node_slot(node).record();
         const std::string since = " for " + duration(cluster_.node_slot(node).down_us());
-        if (record.down_reason && lost(*record.down_reason)) {
+        if (record.down_reason && *record.down_reason == Errc::corruption) {
+            add(ProblemKind::node_lost, node,
+                name_of(node) + " has damaged files and has been down" + since + " (" + record.down_reason->reason() +
+                    "): " + (record.stopped ? "rebuild()" : maintenance()) + " repairs them from the other replicas");
+        } else if (record.down_reason && *record.down_reason == Errc::not_found) {
             add(ProblemKind::node_lost, node,
                 name_of(node) + " has lost its data and has been down" + since + " (" + record.down_reason->reason() +
-                    "): " + describe_shards(node) + describe_failed_recovery(record));
+                    "): " + describe_shards(node));
         } else if (record.stalled && !record.stopped) {
             add(ProblemKind::node_slow, node,
                 name_of(node) + " has been down" + since + " because its disk (" + record.directory +
-                    ") is hung: it restarts by itself if the disk recovers; otherwise replace() or remove() it");
+                    ") is hung: it restarts by itself if the disk recovers" + if_disk_stays_slow);
         } else if (record.stopped) {
             add(ProblemKind::node_stopped, node,
-                name_of(node) + " has been stopped" + since + ": other nodes store hints for it until you start() it");
+                name_of(node) + " has been stopped" + since + ": it misses writes until you start() it");
         } else {
             add(ProblemKind::node_down, node,
                 name_of(node) + " has been down" + since +
                     (record.down_reason ? " (" + record.down_reason->message() + ")" : std::string()) +
-                    ": other nodes store hints for it until maintain() or start() restarts it" +
+                    ": it misses writes until " + maintenance() + " or start() can restart it" +
                     (record.down_reason && is_damage(*record.down_reason) ? if_disk_lost : ""));
         }
         if (cluster_.upkeep().has_tombstones.load())
@@ -143,15 +174,12 @@ private:
                     " is down: they take up space until it is started or rebuilt");
     }
 
-    // Returns a suffix that explains why maintain() failed to rebuild the node, or nothing if that adds no information.
-    static std::string describe_failed_recovery(const NodeRecord& record) {
-        if (!record.why_not_mended || record.why_not_mended->reason() == record.down_reason->reason()) return {};
-        return "; maintain() tried and failed: " + record.why_not_mended->reason();
-    }
-
     static constexpr const char* if_disk_lost =
         "; if its disk has failed, mount a replacement at the same path and rebuild() the node";
-    static bool lost(const Error& why) { return why == Errc::not_found || why == Errc::corruption; }
+    static constexpr const char* if_disk_stays_slow =
+        members_can_change<typename Cluster::Ring>
+            ? "; otherwise replace() it"
+            : "; otherwise stop() it, mount another disk at the same path and rebuild() it";
 
     // Describes how many shards of a lost node are under-replicated or have no running replica, and the remedy.
     std::string describe_shards(NodeId node) const {
@@ -173,6 +201,7 @@ private:
     }
 
     void check_moves() {
+        const std::size_t first = problems_.size();
         const std::size_t shards = cluster_.placement().shards_with_dead_replicas();
         if (shards != 0)
             add(ProblemKind::under_replicated, no_node,
@@ -183,6 +212,9 @@ private:
             add(ProblemKind::moves_waiting, no_node,
                 "nodes have joined or left, and some shards have yet to move: maintain() moves them gradually, and "
                 "continue_moves() moves them now");
+        if (const auto moved = cluster_.upkeep().outcome(MaintenanceTask::move_shards);
+            !moved && first != problems_.size())
+            add_failure(first, no_node, "the last move", moved.error());
         if constexpr (Cluster::Ring::has_member_table)
             if (cluster_.upkeep().changes.load() == 0)
                 for (std::uint32_t node = 0; node < nodes(); ++node) check_received(NodeId{node});

@@ -47,6 +47,22 @@ Result<std::vector<NodeId>> lost_nodes(Cluster<Ring>& cluster, NodeId except) {
     return lost;
 }
 
+// Verifies all files of a running node, or checks that a node that is down could start. Reports damage to health().
+template <class Ring>
+Result<void> verify_node([[maybe_unused]] Cluster<Ring>& cluster, [[maybe_unused]] NodeId node) {
+    Result<void> result;
+    if constexpr (Ring::P::on_disk) {
+        auto& slot = cluster.node_slot(node);
+        const bool is_running = slot.with([&](Member<Ring>& member) {
+            if (const auto verified = member.engine().verify(); !verified.has_value())
+                result = std::unexpected(verified.error());
+        });
+        if (!is_running) result = cluster.lifecycle().check_startable(node);
+        if (!result) slot.note_error(result.error());
+    }
+    return result;
+}
+
 // A rebuild salvages what it can from the old node, deletes its files, fences requests in flight, and then copies the
 // shards into a new engine. The new node stays out of its slot until it is complete. Requires operator_mutex().
 template <class Ring>
@@ -162,12 +178,35 @@ private:
         if constexpr (!Ring::has_leader)
             if (old != nullptr) done = rescue(*old, was_running, report);
         const bool unsaved = !done && done.error() == Errc::full && change_directory;
+        if (done && !change_directory) done = check_replaceable(node, old != nullptr);
         if (done || unsaved) done = undo_moves_of(node);
         if (done && change_directory) done = change_directory(lost_);
         if (done) return unsaved ? std::move(old) : nullptr;
         if (node_slot.record().directory != directory) return leave_incomplete(node, std::move(done).error());
-        if (was_running) node_slot.attach(std::move(old));
+        if (was_running) node_slot.reattach(std::move(old));
         return std::unexpected(std::move(done).error());
+    }
+
+    // Files that hold data are deleted only if the node's peers can deliver all of theirs.
+    Result<void> check_replaceable(NodeId node, bool could_open) {
+        if (accepted_ == AcceptedLoss::everything) return {};
+        if (!could_open)
+            if (const auto own = verify_node(cluster_, node); own || own.error() != Errc::corruption) return {};
+        for (NodeId peer{0}; peer.number < nodes(); ++peer.number) {
+            if (peer == node || !cluster_.known(peer)) continue;
+            const bool is_running = cluster_.node_slot(peer).is_running();
+            Result<void> ready =
+                cluster_.placement().common(node, peer).empty() ? Result<void>() : verify_node(cluster_, peer);
+            if (ready && is_running &&
+                (cluster_.node_slot(peer).is_failing() || !cluster_.network().connected(node, peer)))
+                ready = failure(Errc::unavailable, "rebuild node", "it is unreachable or cannot write");
+            if (!ready && (is_running || ready.error() == Errc::corruption))
+                return failure(Errc::unavailable, "rebuild node",
+                               name_of(node) + " keeps its files, because " + name_of(peer) + " could not refill it (" +
+                                   ready.error().reason() +
+                                   "): fix that node first, or accept data loss with rebuild({...})");
+        }
+        return {};
     }
 
     // Makes health() report the node as lost rather than just down.
@@ -184,6 +223,9 @@ private:
             return failure(Errc::unavailable, "rebuild node",
                            name_of(node) + " is running and may hold data that no other node has: rebuild " +
                                name_of(lost_.front()) + " first");
+        if constexpr (Ring::has_leader) // without a majority acknowledgement, only a leader has its latest writes
+            if (RepairWork work; node_slot.is_running() && !node_slot.is_congested())
+                (void)repairer().repair_followers(node, work);
         if (node_slot.is_running()) return node_slot.detach();
         auto reopened = cluster_.lifecycle().open_existing(node);
         // Files that belong to another node, or that another store has open, are not lost.

@@ -16,6 +16,7 @@
 #include <kvilt/detail/ring/membership/member_changes.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/detail/ring/repair/anti_entropy_round.hpp>
+#include <kvilt/detail/ring/repair/damage_repair.hpp>
 #include <kvilt/detail/ring/repair/expiry_reclaimer.hpp>
 #include <kvilt/detail/ring/repair/rebuild.hpp>
 #include <kvilt/replication/maintain_options.hpp>
@@ -58,7 +59,6 @@ public:
         MaintenanceSchedule schedule;
         if constexpr (requires { cluster_.options().replication.maintenance; })
             schedule = cluster_.options().replication.maintenance;
-        doubt_unsettled_nodes();
         return run_every(schedule.every, schedule.options);
     }
 
@@ -83,6 +83,19 @@ public:
     }
     bool is_scheduled() const noexcept { return is_scheduled_.load(); }
 
+    // Call once the nodes have started.
+    void doubt_unsettled_nodes() {
+        tracks_unsettled_ = cluster_.nodes().supervisor() != nullptr;
+        (void)cluster_.nodes().each([&](NodeId, Node& member) -> Result<void> {
+            KVILT_TRY_ASSIGN(numbers, member.metadata().read_text("unsettled"));
+            if (!numbers.empty()) tracks_unsettled_ = had_unsettled_ = true;
+            for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(numbers))
+                if (cluster_.known(NodeId{number}))
+                    cluster_.node_slot(NodeId{number}).change_record([](NodeRecord& record) { ++record.doubts; });
+            return {};
+        });
+    }
+
     // Call when the ring shuts down. Records which nodes may lack writes, for doubt_unsettled_nodes(). Those nodes may
     // be unable to record it themselves.
     void save_unsettled_nodes() {
@@ -106,7 +119,6 @@ public:
         KVILT_TRY(cluster_.nodes().check_none_congested());
         cluster_.nodes().drain();
         RepairReport report;
-        DirtyReplicas dirty(cluster_);
         bool is_any_running = false;
         for (NodeId node{0}; node.number < nodes(); ++node.number)
             if (is_running(node))
@@ -117,6 +129,9 @@ public:
             return failure(Errc::unavailable, "repair", "no node is running: start or rebuild one first");
         RepairWork work;
         (void)repairer_.deliver_hints(no_node, no_node, work); // anti-entropy reports any error that persists
+        for (NodeId node{0}; node.number < nodes(); ++node.number)
+            if (is_suspected(node)) KVILT_TRY(rebuild_if_damaged(node, report.rebuilt));
+        DirtyReplicas dirty(cluster_);
         if constexpr (Ring::has_leader)
             KVILT_TRY(repairer_.repair_followers(no_node, work));
         else
@@ -159,6 +174,37 @@ public:
         (void)repairer_.deliver_hints(no_node, node, work);
     }
 
+    // Repairs the nodes that corruption has kept from starting. Fails only if no node runs afterwards.
+    Result<void> repair_at_open() {
+        Result<void> failed;
+        bool is_any_running = false;
+        is_opening_ = true;
+        for (NodeId node{0}; node.number < nodes(); ++node.number) {
+            if (const auto why = cluster_.node_slot(node).record().down_reason; why && *why == Errc::corruption)
+                if (!repair_files(node, AcceptedLoss::none) && failed) failed = std::unexpected(*why);
+            is_any_running = is_any_running || is_running(node);
+        }
+        is_opening_ = false;
+        return is_any_running ? Result<void>() : failed;
+    }
+
+    // Call before rebuilding `targets`, which needs intact sources. Returns the targets that were merely damaged, and
+    // are now repaired. Other nodes never give up keys.
+    std::vector<NodeId> repair_before_rebuilding(const std::vector<NodeId>& targets, AcceptedLoss accepted) {
+        std::vector<NodeId> repaired;
+        if (!is_none_congested()) return repaired;
+        for (NodeId node{0}; node.number < nodes(); ++node.number) {
+            if (!cluster_.known(node)) continue;
+            const bool is_target = std::find(targets.begin(), targets.end(), node) != targets.end();
+            if (!is_target && cluster_.node_slot(node).record().stopped) continue;
+            const Result<void> intact = verify_node(cluster_, node);
+            if (intact || intact.error() != Errc::corruption) continue;
+            if (repair_files(node, is_target ? accepted : AcceptedLoss::some_writes) && is_target)
+                repaired.push_back(node);
+        }
+        return repaired;
+    }
+
     // Checks the `stopped` flag so that maintenance never restarts a node that the operator has just stopped.
     Result<void> start_unless_stopped(NodeId node) {
         auto& slot = cluster_.node_slot(node);
@@ -170,8 +216,9 @@ public:
             slot.set_down_reason(member.error());
             return std::unexpected(std::move(member).error());
         }
-        slot.change_record([](NodeRecord& record) { ++record.doubts; }); // even if it was closed cleanly
         slot.attach(std::move(*member));
+        slot.change_record([](NodeRecord& record) { ++record.doubts; }); // even if it was closed cleanly
+        if (is_opening_) return {}; // an election would leave the nodes behind that are still to be repaired
         KVILT_TRY(cluster_.lifecycle().share_generations());
         RepairWork work;
         KVILT_TRY(repairer_.deliver_hints(no_node, node, work));
@@ -211,18 +258,65 @@ private:
     }
 
     Result<void> rebuild_if_damaged(NodeId node, std::uint64_t& rebuilt) {
-        Result<std::uint64_t> verified = 0;
-        cluster_.node_slot(node).with([&](Node& member) {
-            if constexpr (P::on_disk) verified = member.engine().verify();
-            if (verified)
-                cluster_.node_slot(node).change_record(
-                    [&](NodeRecord& record) { record.settled_corruptions = member.corruption_errors(); });
-        });
-        if (verified) return {};
-        if (!is_damage(verified.error())) return std::unexpected(std::move(verified).error());
-        KVILT_TRY(Rebuild<Ring>(cluster_, AcceptedLoss::none).run(node));
+        if (!is_running(node)) return {};
+        const Result<void> verified = verify_node(cluster_, node);
+        if (verified) note_intact(node);
+        if (verified || !is_damage(verified.error())) return verified;
+        KVILT_TRY(repair_or_rebuild(node));
         ++rebuilt;
         return {};
+    }
+
+    void note_intact(NodeId node) {
+        cluster_.node_slot(node).with([&](Node& member) {
+            cluster_.node_slot(node).change_record([&](NodeRecord& record) {
+                record.damage.reset();
+                record.settled_corruptions = member.corruption_errors();
+            });
+        });
+    }
+
+    // A rebuild needs neither free space nor current files, but all other replicas must be intact.
+    Result<void> repair_or_rebuild(NodeId node) {
+        const Result<void> repaired = repair_files(node, AcceptedLoss::none);
+        if (repaired || (repaired.error() != Errc::full && repaired.error() != Errc::not_found)) return repaired;
+        return has_lost_files(node) ? repaired : Rebuild<Ring>(cluster_, AcceptedLoss::none).run(node);
+    }
+
+    // Runs a DamageRepair, restarts the node, and sends it the writes that it has missed.
+    Result<void> repair_files([[maybe_unused]] NodeId node, [[maybe_unused]] AcceptedLoss accepted) {
+        if constexpr (P::on_disk) {
+            auto& slot = cluster_.node_slot(node);
+            const std::optional<Error> why_down = slot.record().down_reason;
+            DamageRepair<Ring> damage_repair(cluster_, node, accepted);
+            Result<void> result = damage_repair.run();
+            if (!result && why_down) slot.set_down_reason(*why_down);
+            if (result) {
+                slot.change_record([](NodeRecord& record) { record.stopped = false; });
+                result = start_unless_stopped(node);
+                if (slot.is_running()) result = {}; // the error is another node's
+                repaired_cells_ += damage_repair.cells();
+            }
+            if (damage_repair.was_settled())
+                slot.change_record([](NodeRecord& record) { record.doubts_after_repair = record.doubts; });
+            KVILT_TRY(result);
+            if (!is_opening_) catch_up(node);
+        }
+        return {};
+    }
+
+    // On failure, the node remains dirty, and anti-entropy tries again.
+    void catch_up(NodeId node) {
+        const std::uint64_t doubts = cluster_.node_slot(node).record().doubts;
+        RepairWork work;
+        Result<void> result;
+        if constexpr (Ring::has_leader)
+            result = repairer_.repair_followers(node, work);
+        else
+            result = repairer_.reconcile_all(
+                {}, [&](NodeId a, NodeId b) { return (a == node || b == node) && repairer_.can_communicate(a, b); },
+                work);
+        if (result) cluster_.node_slot(node).change_record([&](NodeRecord& record) { record.settled_doubts = doubts; });
     }
 
     // ---- Task selection
@@ -263,18 +357,6 @@ private:
         share_ttl_marker();
         const std::uint64_t drill_us = std::min(5 * second_us, to_us(options.rebuild_after));
         run_tasks(options, [&] { return run_next_task(drill_us); });
-    }
-
-    void doubt_unsettled_nodes() {
-        tracks_unsettled_ = true;
-        (void)cluster_.nodes().each([&](NodeId, Node& member) -> Result<void> {
-            KVILT_TRY_ASSIGN(numbers, member.metadata().read_text("unsettled"));
-            had_unsettled_ = had_unsettled_ || !numbers.empty();
-            for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(numbers))
-                if (cluster_.known(NodeId{number}))
-                    cluster_.node_slot(NodeId{number}).change_record([](NodeRecord& record) { ++record.doubts; });
-            return {};
-        });
     }
 
     // A node stays down for `drill_us` after ClusterAdmin::crash(), so that the caller can observe the outage.
@@ -386,6 +468,7 @@ private:
                 if (member.failed_writes() > record.settled_failed_writes) (void)member.engine().check_present();
                 is_healthy = member.can_write() && !member.engine().device_full() && member.knows_members();
             });
+            if (running && is_healthy && record.why_not_mended && !needs_scrub(node, record)) note_attempt(node, {});
             if ((running ? is_healthy : record.stopped) || !is_none_congested()) continue;
             if (!running && !record.down_reason && cluster_.node_slot(node).down_us() < drill_us) continue;
             note_attempt(node, running ? resume(node) : start(node));
@@ -405,7 +488,8 @@ private:
     // A disk may recover at any moment, so a failed attempt is repeated soon, but less often if it is expensive.
     // Damage that could not be repaired rarely goes away, and gets exponential backoff of up to five minutes.
     void note_attempt(NodeId node, const Result<void>& result) {
-        if (result) next_round_us_ = next_move_us_ = 0; // the node may have been the obstacle
+        for (std::uint64_t* const next_us : {&next_round_us_, &next_move_us_}) // the node may have been the obstacle
+            if (result) *next_us = std::min(*next_us, now_us() + second_us / 2);
         cluster_.node_slot(node).change_record([&](NodeRecord& record) {
             if (!result && record.attempts == 0) record.failing_since_us = now_us();
             record.attempts = result ? 0 : record.attempts + 1;
@@ -424,6 +508,7 @@ private:
         if constexpr (members_can_change<Ring>)
             if (resumed) resumed = cluster_.members().catch_up_if_behind();
         report_.started += resumed.has_value();
+        if (!resumed && resumed.error() == Errc::corruption) cluster_.node_slot(node).note_error(resumed.error());
         if (!resumed && resumed.error() == Errc::corruption && !has_lost_files(node)) return rebuild(node);
         if (resumed || !has_lost_files(node)) return resumed;
         const NodeRecord record = cluster_.node_slot(node).record();
@@ -469,6 +554,8 @@ private:
         senders_done_ = 0; // other nodes may hold hints for it
         report_.started += started.has_value();
         const std::uint64_t down_us = cluster_.node_slot(node).down_us();
+        if (is_running(node)) return {}; // any error is another node's
+        if (!started && must_rebuild(node, started.error())) started = rebuild(node);
         if (!started && (started.error() == Errc::not_found || started.error() == Errc::corruption))
             started = rebuild_if_due(node, was_half_rebuilt ? to_us(never) : down_us, started);
         return started || down_us < to_us(options_.remove_after) ? started : remove(node);
@@ -624,11 +711,15 @@ private:
 
     bool needs_scrub(NodeId node, const NodeRecord& record) const {
         if (record.next_attempt_us > now_us()) return false;
+        return is_suspected(node) || is_due("checked", to_us(options_.check_every), node);
+    }
+    bool is_suspected(NodeId node) const {
+        const NodeRecord record = cluster_.node_slot(node).record();
         bool suspected = false;
-        const bool running = cluster_.node_slot(node).with([&](Node& member) {
-            suspected = record.must_be_checked || member.corruption_errors() > record.settled_corruptions;
+        cluster_.node_slot(node).with([&](Node& member) {
+            suspected = record.damage || member.corruption_errors() > record.settled_corruptions;
         });
-        return running && (suspected || is_due("checked", to_us(options_.check_every), node));
+        return suspected;
     }
 
     void scrub_next_file(NodeId node) {
@@ -638,30 +729,36 @@ private:
         if (more && *more) return;
         scrubber_.reset();
         Result<void> outcome;
-        if (!more) outcome = must_rebuild(node, more.error()) ? rebuild(node) : std::unexpected(more.error());
+        if (more) {
+            note_intact(node);
+        } else {
+            cluster_.node_slot(node).note_error(more.error());
+            outcome = must_rebuild(node, more.error()) ? rebuild(node) : std::unexpected(more.error());
+        }
         if (outcome)
-            cluster_.node_slot(node).with([&](Node& member) {
-                outcome = member.metadata().write("checked", wall_us());
-                cluster_.node_slot(node).change_record([&](NodeRecord& record) {
-                    record.must_be_checked = false;
-                    record.settled_corruptions = member.corruption_errors();
-                });
-            });
+            cluster_.node_slot(node).with(
+                [&](Node& member) { outcome = member.metadata().write("checked", wall_us()); });
         note_attempt(node, outcome);
     }
 
     // A read error may only mean that the device was briefly disconnected, so it must occur twice to cause a rebuild.
     bool must_rebuild(NodeId node, const Error& error) const {
         if (error == Errc::corruption) return true;
-        return is_damage(error) && cluster_.node_slot(node).record().attempts != 0 &&
-               cluster_.opener().probe_disk(node);
+        if constexpr (P::on_disk)
+            return is_damage(error) && cluster_.node_slot(node).record().attempts != 0 &&
+                   cluster_.opener().probe_disk(node);
+        return false;
     }
 
-    // By default all other nodes must be running, so that they can receive the data that only the damaged node has.
+    // Repairs a damaged node or, if some loss is accepted, refills one that has lost its files.
     Result<void> rebuild(NodeId node, AcceptedLoss accepted = AcceptedLoss::none) {
         const std::lock_guard lock(cluster_.operator_mutex());
         if (cluster_.node_slot(node).record().stopped) return {}; // while we were waiting for the lock
-        KVILT_TRY(Rebuild<Ring>(cluster_, accepted).run(node));
+        repaired_cells_ = 0;
+        if (accepted != AcceptedLoss::none && !repair_before_rebuilding({node}, accepted).empty()) return {};
+        KVILT_TRY(accepted == AcceptedLoss::none ? repair_or_rebuild(node)
+                                                 : Rebuild<Ring>(cluster_, accepted).run(node));
+        report_.cells += repaired_cells_;
         ++report_.rebuilt;
         senders_done_ = 0;
         return {};
@@ -690,6 +787,8 @@ private:
     std::uint64_t missed_writes_ = 0; // the total over all nodes when heal() last checked
     bool is_repairing_ = false;       // heal() is still repairing those writes
     bool has_shared_ttl_marker_ = false;
+    bool is_opening_ = false;
+    std::uint64_t repaired_cells_ = 0; // guarded by operator_mutex()
     bool tracks_unsettled_ = false;
     bool had_unsettled_ = false;
     std::uint64_t task_began_us_ = 0;

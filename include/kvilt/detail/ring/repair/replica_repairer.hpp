@@ -236,6 +236,12 @@ private:
         return first_error;
     }
 
+    std::uint64_t corruption_errors(NodeId node) const {
+        std::uint64_t errors = 0;
+        cluster_.node_slot(node).with([&](Node& member) { errors = member.corruption_errors(); });
+        return errors;
+    }
+
     static void next_peer(Cursor& at) { at = {.shard = at.shard, .first = at.first, .second = at.second + 1}; }
 
     Result<void> reconcile(const Scope& scope, Cursor& at, NodeId node, NodeId peer, RepairWork& work) const {
@@ -254,11 +260,13 @@ private:
             return advanced;
         };
         Result<void> result;
+        const std::uint64_t peer_errors = corruption_errors(peer);
         const auto run_on = [&](Node& n) { result = retry_after_fence([&] { return attempt(n); }, &at.has_retried); };
         if (scope.detached != nullptr)
             run_on(*scope.detached);
         else if (!slot.with(run_on))
             return failure(Errc::unavailable, "repair", "node " + std::to_string(node.number) + " is down");
+        if (!result && corruption_errors(peer) == peer_errors) slot.note_error(result.error());
         work.comparisons += at.operation == nullptr;
         return result;
     }

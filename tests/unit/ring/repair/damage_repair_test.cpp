@@ -1,0 +1,154 @@
+// Bad bits on several disks: maintenance restores every key that has an intact, current copy, and invents nothing.
+#include "../ring.hpp"
+#include <optional>
+
+namespace damage_repair_test {
+
+using namespace ring;
+
+constexpr int keys = 300;
+
+// Every third key is erased, and the others are overwritten. Their first values remain in older files.
+template <class Store>
+struct DamagedRing {
+    std::unique_ptr<MemoryWorld> world = std::make_unique<MemoryWorld>();
+    std::optional<Store> store{};
+
+    explicit DamagedRing(bool flushes = true) {
+        open();
+        for (int n = 0; n < keys; ++n) put(n, "old");
+        flush();
+        for (int n = 0; n < keys; ++n) n % 3 == 0 ? void(store->erase(key(n)).value()) : put(n, current(n));
+        store->cluster().repair().value(); // purges the tombstones
+        if (flushes) flush();
+        close();
+    }
+
+    static std::string current(int n) { return "<" + value(n) + ">" + std::string(500, '.'); }
+    void put(int n, const std::string& text) {
+        const std::string context = store->fetch(key(n)).value().context;
+        store->put(key(n), text, {.context = context}).value();
+    }
+    void flush() {
+        if constexpr (Store::template has<Capability::tables>) store->flush().value();
+    }
+    void open() { store.emplace(Store::open("ring", {}, world->environment()).value()); }
+    void close() {
+        store->close().value();
+        store.reset();
+    }
+
+    // Flips a bit in each file of the node that starts with `prefix`, at the offset that where(contents) returns.
+    void flip(int node, Bytes prefix, const std::function<std::size_t(const std::string&)>& where) {
+        const std::string directory = "ring/node-" + std::to_string(node) + "/";
+        const std::vector<std::string> names = world->files().list(directory).value();
+        for (const std::string& name : names)
+            if (name.starts_with(prefix))
+                if (const std::size_t at = where(world->contents(directory + name).value()); at != name.npos)
+                    world->flip(directory + name, at, 1).value();
+    }
+    void damage_value(int node, int n) {
+        flip(node, "", [n](const std::string& file) { return file.find(current(n)); });
+    }
+
+    std::uint64_t maintain() {
+        std::uint64_t cells = 0;
+        (void)store->verify();
+        for (int round = 0; round < 4; ++round) {
+            world->clock().advance(1min);
+            cells += store->cluster().maintain({.time_max = never, .bytes_max = 1_GiB}).cells;
+        }
+        return cells;
+    }
+    std::string problems() {
+        std::string text;
+        for (const Problem& problem : store->cluster().health()) text += problem.text + "\n";
+        return text;
+    }
+    void check_healed() {
+        REQUIRE(problems() == "");
+        CHECK(store->verify().has_value());
+        CHECK(store->cluster().differences().value() == 0);
+        for (int n = 0; n < keys; ++n)
+            REQUIRE(store->get(key(n)).value().value_or("") == (n % 3 == 0 ? "" : current(n)));
+        put(1, current(1));
+    }
+};
+
+TEST_CASE_TEMPLATE("a ring heals bad bits on all of its disks", Store, Careful, presets::DynamoDb, presets::Riak,
+                   presets::RedisCluster) {
+    for (const bool flushes : {false, true}) {
+        if (flushes && !Store::template has<Capability::tables>) continue;
+        CAPTURE(flushes);
+        DamagedRing<Store> ring(flushes);
+        for (int node = 0; node < 3; ++node)
+            for (const int n : {10, 100}) ring.damage_value(node, n + 30 * node);
+        ring.open();
+        CHECK(ring.maintain() < keys);
+        ring.check_healed();
+    }
+}
+
+TEST_CASE_TEMPLATE("a ring heals damage that keeps two nodes from opening", Store, Careful, presets::DynamoDb) {
+    DamagedRing<Store> ring;
+    for (const int node : {0, 1}) ring.flip(node, "table-", [](const std::string&) { return 100U; }); // the metadata
+    ring.flip(0, "manifest-", [](const std::string&) { return 9U; });
+    ring.flip(0, "table-", [](const std::string& file) { return file.size() - 20; }); // the footer
+    ring.flip(1, "CURRENT", [](const std::string&) { return 12U; });
+    ring.open();
+    ring.maintain();
+    ring.check_healed();
+}
+
+TEST_CASE_TEMPLATE("a key without an intact copy stays unreadable, and no node is deleted", Store, Careful, Versioned) {
+    DamagedRing<Store> ring;
+    for (int node = 0; node < 3; ++node) ring.damage_value(node, 100);
+    ring.open();
+    CHECK(!ring.store->verify().has_value());
+    CHECK(ring.problems().contains("node 2 has encountered corrupt data"));
+    ring.maintain();
+    CHECK(ring.problems().contains("have no intact replica"));
+    CHECK(ring.store->cluster().rebuild(NodeId{0}).error() == Errc::unavailable);
+    for (const NodeStatus& node : ring.store->cluster().nodes()) CHECK(node.is_up);
+    CHECK(!ring.store->get(key(100)).has_value());
+    ring.store->cluster().rebuild({NodeId{0}, NodeId{1}, NodeId{2}}).value();
+    CHECK(ring.store->get(key(100)).value() == std::nullopt);
+    CHECK(ring.store->get(key(10)).value() == ring.current(10));
+}
+
+TEST_CASE("a power loss during a repair loses nothing") {
+    DamagedRing<Careful> ring;
+    for (const int node : {0, 1}) ring.damage_value(node, 100);
+    ring.open();
+    std::vector<std::unique_ptr<MemoryWorld>> crashes;
+    ring.world->on_call([&](const Call& call) {
+        if (!call.done && call.kind == CallKind::sync_directory && call.path.ends_with("node-0"))
+            crashes.push_back(ring.world->crash(CrashChoice::seeded(call.number, 50)));
+    });
+    ring.maintain();
+    ring.world->on_call({});
+    CHECK(crashes.size() >= 6);
+    for (auto& crashed : crashes) {
+        ring.store.reset();
+        ring.world = std::move(crashed);
+        ring.open();
+        ring.store->cluster().rebuild(NodeId{1}).value(); // after a power loss, node 2 is not known to be current
+        ring.maintain();
+        ring.check_healed();
+    }
+}
+
+TEST_CASE("presets::RedisCluster rebuilds a disk, even if only one other node can vote") {
+    for (const std::size_t nodes : {2U, 3U}) {
+        MemoryWorld world;
+        auto store =
+            presets::RedisCluster::open("ring", small<presets::RedisCluster>(nodes), world.environment()).value();
+        for (int n = 0; n < 50; ++n) store.put(key(n), value(n)).value();
+        store.cluster().crash(NodeId{0}).value();
+        lose_disk(world, "ring/node-0");
+        for (const std::uint32_t node : {0U, 1U}) store.cluster().rebuild(NodeId{node}).value();
+        for (int n = 0; n < 50; ++n) CHECK(store.get(key(n)).value() == value(n));
+    }
+}
+
+} // namespace damage_repair_test
