@@ -140,7 +140,7 @@ public:
     }
 
     /// Simulates a process crash on one node by stopping it without writing or syncing anything. Unlike a node stopped
-    /// with stop(), it may be restarted by maintain().
+    /// with stop(), it is restarted by maintain(), and by background maintenance after five seconds.
     ///
     /// @retval Errc::invalid_argument The ring has no such node.
     /// @retval Errc::unavailable An unsynced write to the node is stuck in the kernel. The node keeps running.
@@ -181,7 +181,10 @@ public:
 
     /// Rebuilds a lost or damaged node in its current directory, using the data on the other replicas.
     ///
-    /// Any data that is still readable on the node is first sent to the other replicas. The node's files are then
+    /// All nodes are verified first, and damaged ones are repaired, even from replicas that may have missed writes. If
+    /// that repairs `node`, the call is done. Its data is never deleted while a node that must refill it is damaged.
+    ///
+    /// Otherwise, any data that is readable on the node is sent to the other replicas. The node's files are then
     /// deleted, and it copies its shards from those replicas. It serves no requests until the copy is complete.
     ///
     /// Other nodes may be lost at the same time, as long as every shard has a surviving replica.
@@ -266,7 +269,7 @@ public:
 
     /// Runs a full anti-entropy pass over all running nodes.
     ///
-    /// The pass delivers hints, reconciles every pair of nodes, and rebuilds nodes that turn out to be damaged. If all
+    /// The pass delivers hints, reconciles every pair of nodes, and repairs nodes that turn out to be damaged. If all
     /// nodes are running, it also purges the tombstones that every replica has seen. Afterwards the replicas are
     /// identical, except for concurrent writes and the nodes listed in RepairReport::skipped. To spread this work over
     /// time, use maintain().
@@ -290,16 +293,16 @@ public:
     ///
     /// Maintenance restarts crashed nodes, delivers hints, runs anti-entropy, purges tombstones, scrubs files and
     /// resumes interrupted membership changes. The call returns when it has used the budget in `options` or no work is
-    /// due. Call it periodically, or use maintain_every(). Failed tasks do not produce an error; check health() for
-    /// problems that remain. It also reclaims the space of values whose TTL has run out.
+    /// due. Call it periodically, unless the ring has a MaintenanceSchedule. Failed tasks do not produce an error;
+    /// check health() for problems that remain. It also reclaims the space of values whose TTL has run out.
     ///
     /// @throws Exception With `Errc::closed` if the store has been closed.
     MaintainReport maintain(const MaintainOptions& options = {}) { return cluster_->scheduler().run(options); }
 
-    /// Starts a background thread that calls `maintain(options)` every `interval` until the store is closed.
+    /// Runs `maintain(options)` on a background thread every `interval` until the store is closed.
     ///
-    /// Calling this again replaces the schedule, and an interval of zero stops the thread. It compiles only for on-disk
-    /// rings with `threads::Many`.
+    /// This replaces the MaintenanceSchedule, and an interval of zero turns maintenance off. It compiles only for
+    /// on-disk rings with `threads::Many`.
     ///
     /// @retval Errc::io The thread cannot be created (`EAGAIN`). The previous schedule stays in effect.
     /// @retval Errc::closed The store has been closed.
@@ -310,9 +313,9 @@ public:
         return cluster_->scheduler().run_every(interval, options);
     }
 
-    /// Verifies the checksums of all data on every running node, and rebuilds the nodes that are damaged.
+    /// Verifies the checksums of all data on every running node, and repairs the nodes that are damaged.
     ///
-    /// @return The number of nodes that were rebuilt.
+    /// @return The number of nodes that were repaired.
     /// @retval Errc::unavailable A damaged node could not be rebuilt because another node is down or a shard has no
     ///   other replica.
     /// @retval Errc::io A system call failed on one of the nodes.
