@@ -28,6 +28,7 @@ public:
     // the thread cannot be created.
     KVILT_DECL static std::optional<Thread> start(std::function<void()> run);
 
+    bool is_current() const noexcept { return ::pthread_equal(handle_, ::pthread_self()) != 0; }
     void join() const noexcept { ::pthread_join(handle_, nullptr); }
     void detach() const noexcept { ::pthread_detach(handle_); }
 

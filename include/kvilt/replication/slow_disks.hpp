@@ -22,7 +22,7 @@ struct SlowDiskOptions {
 
     /// How long a single call to a node's disk may take while most other disks respond. After that, the node is treated
     /// as crashed, and it restarts by itself once the call has returned. Must be positive. A longer timeout avoids
-    /// restarts, but lets calls that involve every node, such as `sync()`, block for longer.
+    /// restarts, but lets the node fall further behind. A disk that holds up a caller gets only one or two seconds.
     Duration disk_timeout = 20s;
 
     /// The latency below which a disk is never considered slow. Above it, a node becomes suspect once its disk has been
@@ -32,6 +32,11 @@ struct SlowDiskOptions {
     /// The memory for the requests that are waiting for one node, in bytes. Once it is full, writes wait for a healthy
     /// node and skip a suspect one, which catches up later. A larger queue bridges longer stalls without any repair.
     std::size_t queue_bytes_max = 8_MiB;
+
+    /// Whether an unsynced write calls `pwrite` on the caller's thread instead of an I/O thread. That is faster, above
+    /// all without a spare core, and equally durable. But if the kernel blocks the call, the caller waits without a
+    /// timeout, and the node cannot be stopped, replaced or closed until the call returns.
+    bool write_on_calling_thread = false;
 
     /// Checks the options.
     /// @retval Errc::invalid_option A timeout is zero or negative.

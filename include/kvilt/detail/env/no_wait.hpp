@@ -20,15 +20,14 @@ namespace kvilt::detail {
 // Forbids the current thread to wait while it exists. Scopes may be nested.
 class NoWait {
 public:
-    // A buffered write normally only copies to the page cache, so it counts as waiting only if `is_durable` says that
-    // the request has to wait for a sync anyway.
+    // `is_durable` says that the request has to wait for a sync later.
     explicit NoWait(bool is_durable) noexcept : is_durable_(is_durable), outer_(std::exchange(current(), this)) {}
     NoWait(const NoWait&) = delete;
     NoWait& operator=(const NoWait&) = delete;
     ~NoWait() { current() = outer_; }
 
     static bool is_active() noexcept { return current() != nullptr; }
-    static bool writes_on_this_thread() noexcept { return current() != nullptr && !current()->is_durable_; }
+    static bool is_durable() noexcept { return current() != nullptr && current()->is_durable_; }
 
     // Returns true if `error` came from would_wait(). The caller must then drop the error instead of reporting it,
     // because the owner of the scope will repeat the request.

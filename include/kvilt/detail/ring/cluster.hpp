@@ -5,6 +5,7 @@
 #include <kvilt/core/stats.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/client/bulk_requests.hpp>
+#include <kvilt/detail/ring/client/engine_calls.hpp>
 #include <kvilt/detail/ring/cluster_scan.hpp>
 #include <kvilt/detail/ring/key_context.hpp>
 #include <kvilt/detail/ring/load_meter.hpp>
@@ -190,6 +191,8 @@ public:
                 if (nodes_.supervisor() == nullptr)
                     lifecycle().share_ttl_marker(); // otherwise the scheduler waits for the disks
             }
+        if constexpr (P::durable)
+            if (request.level != ConsistencyLevel::standard && !request.sync) note_write_level(request.level);
         bool must_prune = false;
         const auto write_once = [&](Coordinator& coordinator) -> Result<WriteSummary> {
             const typename Gate::Pass pass(nodes_.gate());
@@ -255,11 +258,11 @@ public:
         });
     }
 
-    // ---- Calls on the engines of all running nodes. Each continues after an error and returns the first one.
+    // ---- Calls on the engines of all running nodes. Each continues after an error.
 
     Result<void> sync() {
         const std::uint64_t begin_ns = nodes_.monitor().begin();
-        Result<void> synced = each_engine([](auto& engine) -> Result<void> {
+        Result<void> synced = engine_calls().run("sync", [](auto& engine) -> Result<void> {
             if constexpr (P::durable)
                 return engine.sync();
             else
@@ -269,7 +272,7 @@ public:
         return synced;
     }
     Result<void> flush() {
-        return each_engine([](auto& engine) -> Result<void> {
+        return engine_calls().run("flush", [](auto& engine) -> Result<void> {
             if constexpr (P::tables)
                 return engine.flush();
             else
@@ -277,22 +280,23 @@ public:
         });
     }
     Result<void> compact() {
-        return each_engine([](auto& engine) { return engine.compact(); });
+        return engine_calls().run("compact", [](auto& engine) { return engine.compact(); });
     }
     Result<void> compact_range(const Range& range) {
         if constexpr (P::tables)
-            return each_stored_range(range,
-                                     [](Engine& engine, const Range& keys) { return engine.compact_range(keys); });
+            return engine_calls().run("compact", in_each_shard(range, [](Engine& engine, const Range& keys) {
+                                          return engine.compact_range(keys);
+                                      }));
         else
             return compact();
     }
     Result<std::uint64_t> approximate_size(const Range& range) const {
         std::uint64_t bytes = 0;
-        KVILT_TRY(each_stored_range(range, [&](Engine& engine, const Range& keys) -> Result<void> {
+        KVILT_TRY(each_engine(in_each_shard(range, [&](Engine& engine, const Range& keys) -> Result<void> {
             KVILT_TRY_ASSIGN(in_shard, engine.approximate_size(keys));
             bytes += in_shard;
             return {};
-        }));
+        })));
         return bytes;
     }
     // Also brings back nodes that missed a membership change because they could not write.
@@ -315,6 +319,7 @@ public:
             }
             return {};
         }));
+        if constexpr (P::on_disk) KVILT_TRY(nodes_.check_all_running("verify"));
         return bytes;
     }
     Stats stats() const {
@@ -365,7 +370,7 @@ public:
     const Environment& environment() const noexcept { return environment_; }
 
 private:
-    friend NodeLifecycle<Ring>; // for context() and start_front()
+    friend NodeLifecycle<Ring>; // for context(), engine_calls() and start_front()
 
     Cluster(Options options, NodeOpener<Ring>&& opening)
         : options_(std::move(options)), environment_(opening.environment()),
@@ -432,6 +437,7 @@ private:
 
     // Calls act() for the engine of each running node, and returns the first error.
     Result<void> each_engine(kvilt::detail::FunctionRef<Result<void>(Engine&)> act) const {
+        const Supervisor::Impatience impatience(nodes_.supervisor());
         nodes_.drain();
         return nodes_.each([&](NodeId, Node& member) {
             Result<void> result = act(member.engine());
@@ -442,21 +448,33 @@ private:
         });
     }
 
-    // Calls act(engine, keys) for each running node and each shard, with the stored keys that `range` has in the shard.
+    // Returns a function of an engine that calls act(engine, keys) with the stored keys that `range` has in each shard.
     template <class Act>
-    Result<void> each_stored_range(const Range& range, Act act) const {
+    auto in_each_shard(const Range& range, Act act) const {
         std::size_t shards = 0;
         {
             const typename Gate::Pass pass(nodes_.gate());
             shards = placement().shards();
         }
-        return each_engine([&](Engine& engine) -> Result<void> {
+        return [&range, act, shards](Engine& engine) -> Result<void> {
             for (ShardId shard = 0; shard < shards; ++shard) {
                 const StoredKey end = range.to ? StoredKey::data(shard, *range.to) : StoredKey::shard(shard + 1);
                 KVILT_TRY(act(engine, kvilt::range(Bytes(StoredKey::data(shard, range.from)), Bytes(end))));
             }
             return {};
-        });
+        };
+    }
+
+    [[gnu::noinline]] void note_write_level(ConsistencyLevel level) {
+        const auto plan = Ring::Replication::write_plan(level, options_.replication);
+        if (plan && plan->needed < standard_plan().needed && !has_weak_writes_.load()) has_weak_writes_.store(true);
+    }
+    WritePlan standard_plan() const {
+        return Ring::Replication::write_plan(ConsistencyLevel::standard, options_.replication).value_or(WritePlan());
+    }
+    EngineCalls<Ring> engine_calls() const {
+        const WritePlan plan = standard_plan();
+        return {nodes_, environment_.executor, plan, has_weak_writes_.load() ? 1 : plan.needed};
     }
 
     Options options_;
@@ -471,6 +489,7 @@ private:
     [[no_unique_address]] typename P::Threads::Mutex operator_mutex_{};
     typename P::Threads::template Atomic<std::uint32_t> prunings_{0};
     typename P::Threads::template Atomic<std::uint64_t> copy_counter_{0};
+    typename P::Threads::template Atomic<bool> has_weak_writes_{false}; // unsynced, and below the standard level
     RingUpkeep<typename P::Threads> upkeep_{environment_};
     mutable LoadMeter<typename P::Threads> load_meter_{};
     std::shared_ptr<void> collections_in_use_{};

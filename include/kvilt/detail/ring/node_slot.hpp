@@ -102,6 +102,10 @@ public:
         return isolated()->missed_writes() != 0 && now.doubts != now.settled_doubts;
     }
 
+    // Stays true after a crash, until the node has restarted and closed cleanly.
+    bool may_have_unsynced_writes() const noexcept { return may_have_unsynced_writes_.load(); }
+    void set_may_have_unsynced_writes(bool may) noexcept { may_have_unsynced_writes_.store(may); }
+
 protected:
     void set_isolated(IsolatedNode& isolated) noexcept { isolated_ = &isolated; }
 
@@ -133,6 +137,7 @@ private:
 
     mutable InFlightCalls<Threads> in_flight_{};
     mutable typename Threads::template Atomic<bool> may_be_failing_{false};
+    typename Threads::template Atomic<bool> may_have_unsynced_writes_{false};
     IsolatedNode* isolated_ = nullptr;
     const Clock& clock_;
     [[no_unique_address]] mutable typename Threads::Mutex record_mutex_{};
@@ -171,6 +176,7 @@ public:
     // Installs a running node. It becomes reachable immediately if `opens` is set, and otherwise after open().
     void attach(std::unique_ptr<Member<Ring>> member, bool opens = true) {
         member_ = std::move(member);
+        if constexpr (Ring::P::durable) this->set_may_have_unsynced_writes(!member_->engine().syncs({}));
         std::string directory;
         if constexpr (Ring::P::on_disk) directory = member_->engine().disk().directory;
         this->record_start(member_->metadata().is_first_run(), member_->metadata().lost_nothing(), directory);

@@ -114,6 +114,19 @@ public:
         return {};
     }
 
+    // A node whose disk has been fenced counts as down.
+    Result<void> check_all_running(const char* operation) const {
+        const typename Gate::Pass pass(gate_);
+        for (std::uint32_t number = 0; number < slots_.size(); ++number) {
+            const SlotBase& each = *slots_[number];
+            if (known(NodeId{number}) &&
+                (!each.is_running() || (each.isolated() != nullptr && each.isolated()->is_fenced())))
+                return failure(Errc::unavailable, operation,
+                               "node " + std::to_string(number) + " is down and was skipped: start or replace it");
+        }
+        return {};
+    }
+
     RingMonitor<typename Ring::Threads>& monitor() const noexcept { return monitor_; }
 
     // Runs the operation behind a client's call. The caller must hold a gate pass.

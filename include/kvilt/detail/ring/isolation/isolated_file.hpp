@@ -8,8 +8,8 @@
 
 namespace kvilt::cluster {
 
-// Copies all data that it hands to an I/O thread, because the caller may stop waiting and reuse its buffer. Calls that
-// only consult the kernel's caches run on the calling thread.
+// Copies all data that it hands to an I/O thread, because the caller may stop waiting and reuse its buffer. Only
+// read_cached_at(), which never blocks, runs on the calling thread.
 class IsolatedFile final : public File {
 public:
     IsolatedFile(std::shared_ptr<NodeDisk> disk, std::shared_ptr<File> file)
@@ -37,8 +37,8 @@ public:
     }
 
     Result<void> write_at(std::uint64_t offset, Bytes bytes) override {
-        if (kvilt::detail::NoWait::writes_on_this_thread())
-            return disk_->run_inline([&] { return file_->write_at(offset, bytes); });
+        if (kvilt::detail::NoWait::is_active())
+            if (auto written = disk_->write_for_client(file_, offset, bytes)) return std::move(*written);
         return write_in_chunks(Kind::buffered, &File::write_at, offset, bytes);
     }
     Result<void> write_direct(std::uint64_t offset, Bytes bytes) override {
@@ -53,10 +53,18 @@ public:
     void drop_cache(std::uint64_t offset) const noexcept override {
         hint([=](const File& file) { file.drop_cache(offset); });
     }
-    std::uint64_t seek_data(std::uint64_t offset) const noexcept override { return file_->seek_data(offset); }
-    bool has_other_links() const noexcept override { return file_->has_other_links(); }
-    bool overwrites_in_place() const noexcept override { return file_->overwrites_in_place(); }
-    Result<std::uint64_t> size() const override { return file_->size(); }
+    std::uint64_t seek_data(std::uint64_t offset) const noexcept override {
+        return disk_->query(offset, [file = file_, offset] { return file->seek_data(offset); });
+    }
+    bool has_other_links() const noexcept override {
+        return disk_->query(true, [file = file_] { return file->has_other_links(); });
+    }
+    bool overwrites_in_place() const noexcept override {
+        return disk_->query(false, [file = file_] { return file->overwrites_in_place(); });
+    }
+    Result<std::uint64_t> size() const override {
+        return disk_->run(Kind::buffered, [file = file_] { return file->size(); });
+    }
     Result<void> resize(std::uint64_t bytes) override {
         return disk_->run(Kind::other, [file = file_, bytes] { return file->resize(bytes); });
     }
@@ -64,8 +72,7 @@ public:
         return disk_->run(Kind::other, [file = file_, bytes] { return file->reserve(bytes); });
     }
     Result<std::unique_ptr<Mapping>> map(MapMode mode) override {
-        if (disk_->is_fenced()) return disk_->fenced_error();
-        return file_->map(mode);
+        return disk_->run(Kind::buffered, [file = file_, mode] { return file->map(mode); });
     }
     Result<void> close() override {
         return disk_->run(Kind::buffered, [file = file_] { return file->close(); });

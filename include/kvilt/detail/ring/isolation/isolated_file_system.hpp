@@ -11,6 +11,7 @@ class IsolatedFileSystem final : public FileSystem {
 public:
     IsolatedFileSystem(std::shared_ptr<NodeDisk> disk, std::shared_ptr<FileSystem> files)
         : disk_(std::move(disk)), files_(std::move(files)) {}
+    ~IsolatedFileSystem() override { disk_->dispose(std::move(files_)); } // it may own an open directory
 
     const std::shared_ptr<NodeDisk>& disk() const noexcept { return disk_; }
 
@@ -53,12 +54,22 @@ public:
         return std::unique_ptr<FileSystem>(new IsolatedFileSystem(disk_, std::move(opened)));
     }
 
-    // The kernel answers these from its caches while the directory is in use.
-    Result<bool> exists(const std::string& path) const override { return files_->exists(path); }
+    // The kernel usually answers these from its caches, but a network file system may not.
+    Result<bool> exists(const std::string& path) const override {
+        return run(path, [path](FileSystem& files) { return files.exists(path); }, NodeDisk::CallKind::buffered);
+    }
     std::string absolute(const std::string& path) const override { return files_->absolute(path); }
-    Result<FileId> identify(const std::string& path) const override { return files_->identify(path); }
-    std::optional<FileStatus> status(const std::string& path) const override { return files_->status(path); }
-    std::uint64_t free_bytes(const std::string& directory) const override { return files_->free_bytes(directory); }
+    Result<FileId> identify(const std::string& path) const override {
+        return run(path, [path](FileSystem& files) { return files.identify(path); }, NodeDisk::CallKind::buffered);
+    }
+    std::optional<FileStatus> status(const std::string& path) const override {
+        if (!is_within(path, disk_->directory())) return files_->status(path);
+        return disk_->query(std::optional<FileStatus>(), [files = files_, path] { return files->status(path); });
+    }
+    std::uint64_t free_bytes(const std::string& directory) const override {
+        if (!is_within(directory, disk_->directory())) return files_->free_bytes(directory);
+        return disk_->query(~std::uint64_t{0}, [files = files_, directory] { return files->free_bytes(directory); });
+    }
 
 private:
     class Lock final : public DirectoryLock {
@@ -69,13 +80,14 @@ private:
 
     private:
         std::shared_ptr<NodeDisk> disk_;
-        std::unique_ptr<DirectoryLock> held_;
+        std::shared_ptr<DirectoryLock> held_;
     };
 
     template <class Act>
-    auto run(const std::string& path, Act act) const -> std::invoke_result_t<Act&, FileSystem&> {
+    auto run(const std::string& path, Act act, NodeDisk::CallKind kind = NodeDisk::CallKind::other) const
+        -> std::invoke_result_t<Act&, FileSystem&> {
         if (!is_within(path, disk_->directory())) return act(*files_);
-        return disk_->run(NodeDisk::CallKind::other, [files = files_, act = std::move(act)] { return act(*files); });
+        return disk_->run(kind, [files = files_, act = std::move(act)] { return act(*files); });
     }
 
     std::shared_ptr<NodeDisk> disk_;

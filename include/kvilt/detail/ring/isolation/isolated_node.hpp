@@ -17,7 +17,7 @@ public:
     // syncs the request's write.
     [[gnu::always_inline]] bool may_try(const Message& request, bool is_durable) const noexcept {
         if (only_reads(request.kind)) return !queue_.has_unapplied();
-        if (is_suspect()) return false;
+        if (is_suspect() || latency_us() >= NodeDisk::client_patience_us) return false;
         if (request.only_if_ready) return !is_durable || request.sync_deferred;
         if (is_durable) return false;
         // Merging a cell is commutative, so it may overtake the queue. Otherwise, a node that has fallen behind once
@@ -39,9 +39,12 @@ public:
         sink.reply(busy_reply_to(request));
     }
 
-    // Waits for the requests that have been queued so far, unless the node is or becomes suspect.
-    void drain() {
-        queue_.drain([this] { return !is_suspect(); });
+    // Waits for the requests that have been queued so far. Gives up and returns false if the node is or becomes
+    // suspect, unless `even_if_suspect` is set.
+    bool drain(bool even_if_suspect = false) {
+        bool waits = even_if_suspect || !is_suspect();
+        if (waits) queue_.drain([&] { return waits = even_if_suspect || !is_suspect(); });
+        return waits;
     }
     // Afterwards, no thread of the queue is inside the node until the next request.
     void discard() noexcept {

@@ -13,9 +13,11 @@
 
 #include <kvilt/detail/env/no_wait.hpp>
 #include <kvilt/detail/env/store_files.hpp>
-#include <kvilt/detail/ring/isolation/steady_time.hpp>
+#include <kvilt/detail/ring/isolation/client_request.hpp>
+#include <kvilt/detail/ring/isolation/elastic_threads.hpp>
+#include <kvilt/detail/ring/isolation/write_lane.hpp>
 #include <kvilt/env/file_system.hpp>
-#include <kvilt/env/thread_executor.hpp>
+#include <kvilt/replication/slow_disks.hpp>
 
 #include <array>
 #include <atomic>
@@ -40,9 +42,15 @@ public:
         other,
     };
 
-    // A caller that runs a client's request fences the disk after waiting for `request_timeout_us`.
-    NodeDisk(std::string directory, std::shared_ptr<const InjectedDelay> delay_us, std::uint64_t request_timeout_us)
-        : directory_(std::move(directory)), delay_us_(std::move(delay_us)), request_timeout_us_(request_timeout_us) {}
+    // The supervisor fences a disk that holds up a client's thread for this long while the others respond. If they do
+    // not, the client fences it at its request timeout.
+    static constexpr std::uint64_t client_patience_us = 1'000'000;
+
+    NodeDisk(std::string directory, std::shared_ptr<const InjectedDelay> delay_us, std::shared_ptr<WriteLanes> lanes,
+             const replication::SlowDiskOptions& options)
+        : directory_(std::move(directory)), delay_us_(std::move(delay_us)),
+          request_timeout_us_(to_us(options.request_timeout)), writes_inline_(options.write_on_calling_thread),
+          lanes_(std::move(lanes)) {}
 
     const std::string& directory() const noexcept { return directory_; }
 
@@ -56,8 +64,31 @@ public:
         return std::move(*call->result);
     }
 
+    // Like run(), for a query that cannot report an error. Returns `otherwise` if it fails.
+    template <class Value, class Query>
+    Value query(Value otherwise, Query ask) noexcept {
+        KVILT_TRY_BLOCK {
+            if (auto answer = run(CallKind::buffered, [ask] { return Result<Value>(ask()); }))
+                return std::move(*answer);
+        }
+        KVILT_CATCH(...) {}
+        return otherwise;
+    }
+
+    // The fast path for a write on a client's thread. Returns nothing if the caller must use run() instead.
+    std::optional<Result<void>> write_for_client(const std::shared_ptr<File>& file, std::uint64_t offset, Bytes bytes) {
+        if (writes_inline_ && !kvilt::detail::NoWait::is_durable())
+            return run_inline([&] { return file->write_at(offset, bytes); });
+        WriteLane* const lane = is_fenced() ? nullptr : lanes_->post(*file, offset, bytes);
+        if (lane == nullptr) return std::nullopt;
+        if (lane->spin_for_result() || lane->sleep_for_result(lane_poll_us) || wait_for_lane(*lane, file))
+            return lane->take_result();
+        return Result<void>(fenced_error());
+    }
+
     // Destroys `file` on an I/O thread, even after a fence, because closing a file can wait for the device.
-    void dispose(std::shared_ptr<File> file) noexcept {
+    void dispose(std::shared_ptr<void> file) noexcept {
+        if (file == nullptr) return;
         KVILT_TRY_BLOCK {
             auto close = [file = std::move(file)] { return Result<void>(); };
             submit_and_wait(std::make_shared<CallOf<decltype(close)>>(CallKind::buffered, std::move(close)));
@@ -103,16 +134,20 @@ public:
     }
 
     // Waits for the calls in progress, and releases `lock`. After a fence, the last of those calls releases it instead.
-    void unlock_directory(std::unique_ptr<DirectoryLock> directory_lock) noexcept {
+    void unlock_directory(std::shared_ptr<DirectoryLock> directory_lock) noexcept {
         std::unique_lock lock(mutex_);
-        probe_target_.reset();
+        std::shared_ptr<FileSystem> probed = std::move(probe_target_);
         idle_.wait(lock, [this] { return calls_.empty() || is_fenced(); });
         if (!calls_.empty()) parked_lock_ = std::move(directory_lock);
+        lock.unlock();
+        dispose(std::move(probed));
+        dispose(std::move(directory_lock));
     }
 
     struct Measurement {
-        std::uint64_t stalled_us = 0; // for how long the oldest call has made no progress
-        std::uint64_t latency_us = 0; // the median of the last syncs, or stalled_us if that is longer
+        std::uint64_t stalled_us = 0;     // for how long the oldest call has made no progress
+        std::uint64_t latency_us = 0;     // the median of the last syncs, or stalled_us if that is longer
+        std::uint64_t client_wait_us = 0; // for how long a client's thread has been waiting for one call
     };
     // Call this regularly, because it notices a stuck inline call only by comparing two measurements.
     Measurement measure() {
@@ -121,7 +156,9 @@ public:
         const std::uint64_t ended = inline_ended_.load();
         if (std::exchange(inline_seen_, ended) != ended || inline_begun_.load() == ended) inline_progress_us_ = now_us;
         std::uint64_t since_us = inline_progress_us_;
+        std::uint64_t client_since_us = now_us;
         for (const auto& call : calls_) {
+            if (call->is_for_client) client_since_us = std::min(client_since_us, call->began_us);
             // A large sync may take long on a healthy disk, which completes small ones meanwhile. But the sync of a
             // single file can also hang, so the others count as progress only for a while.
             const std::uint64_t progress_us = call->kind == CallKind::sync ? last_sync_us_ : 0;
@@ -129,7 +166,7 @@ public:
         }
         auto sorted = sync_us_;
         std::sort(sorted.begin(), sorted.end());
-        return {now_us - since_us, std::max(now_us - since_us, sorted[sorted.size() / 2])};
+        return {now_us - since_us, std::max(now_us - since_us, sorted[sorted.size() / 2]), now_us - client_since_us};
     }
 
     void fence() noexcept {
@@ -159,8 +196,9 @@ public:
         const bool is_stuck = !calls_.empty();
         stopping_ = true;
         probe_target_.reset();
-        std::vector<kvilt::detail::Thread> threads = std::move(threads_);
+        std::vector<kvilt::detail::Thread> threads = threads_.release();
         lock.unlock();
+        lanes_.reset();
         work_.notify_all();
         for (kvilt::detail::Thread& thread : threads) is_stuck ? thread.detach() : thread.join();
     }
@@ -168,14 +206,16 @@ public:
 private:
     static constexpr std::size_t threads_max = 64;
     static constexpr std::uint64_t sync_credit_us = 2'000'000;
+    static constexpr std::uint64_t lane_poll_us = 10'000;
 
     struct Call {
         explicit Call(CallKind of) : kind(of) {}
         virtual ~Call() = default;
-        virtual void execute() noexcept = 0;
+        virtual void execute() noexcept {} // a plain Call stands for a write that runs in a lane
 
         CallKind kind;
         std::uint64_t began_us = steady_us();
+        bool is_for_client = kvilt::detail::NoWait::is_active();
         bool has_ended = false;
         std::condition_variable ended{};
     };
@@ -195,15 +235,9 @@ private:
 
     // Requires the lock. Returns false if there is no I/O thread and none can be started.
     bool submit(const std::shared_ptr<Call>& call) {
-        if (waiting_.size() >= idle_threads_ && threads_.size() < threads_max) {
-            KVILT_TRY_BLOCK {
-                threads_.reserve(threads_max);
-                if (const auto thread = kvilt::detail::Thread::start([self = shared_from_this()] { self->work(); }))
-                    threads_.push_back(*thread);
-            }
-            KVILT_CATCH(...) {} // the existing threads take the call
-        }
-        if (threads_.empty()) return false;
+        if (waiting_.size() >= threads_.idle() && threads_.size() < threads_max)
+            threads_.start([self = shared_from_this()] { self->work(); }); // or the existing threads take the call
+        if (threads_.size() == 0) return false;
         calls_.reserve(calls_.size() + 1);
         waiting_.push_back(call);
         calls_.push_back(call);
@@ -219,8 +253,7 @@ private:
             call->execute();
             return true;
         }
-        const bool has_deadline = kvilt::detail::NoWait::is_active();
-        const std::uint64_t deadline_us = has_deadline ? call->began_us + request_timeout_us_ : ~std::uint64_t{0};
+        const std::uint64_t deadline_us = begin_waiting(*call);
         while (!call->has_ended && !is_fenced()) {
             if (steady_us() < deadline_us) {
                 wait_until(call->ended, lock, deadline_us);
@@ -233,20 +266,51 @@ private:
         return call->has_ended;
     }
 
+    // Returns when the caller must give up. The wait also counts towards the timeout of its request.
+    std::uint64_t begin_waiting(const Call& call) const noexcept {
+        if (!call.is_for_client) return ~std::uint64_t{0};
+        if (ClientRequest* const request = ClientRequest::current()) (void)request->deadline_us();
+        return call.began_us + request_timeout_us_;
+    }
+
+    // Waits for a write that is slow, and lets measure() see it. Returns false if the disk was fenced first.
+    [[gnu::noinline]] bool wait_for_lane(WriteLane& lane, const std::shared_ptr<File>& file) {
+        std::shared_ptr<Call> call;
+        std::function<void()> on_return;
+        KVILT_TRY_BLOCK {
+            call = std::make_shared<Call>(CallKind::buffered);
+            on_return = [self = shared_from_this(), call, kept = file]() mutable {
+                kept.reset();
+                std::unique_lock lock(self->mutex_);
+                self->finish(call, lock);
+            };
+            const std::lock_guard lock(mutex_);
+            calls_.push_back(call);
+        }
+        KVILT_CATCH(...) { // without memory, the write cannot be left behind
+            while (!lane.sleep_for_result(lane_poll_us)) {
+            }
+            return true;
+        }
+        const std::uint64_t deadline_us = begin_waiting(*call);
+        while (!is_fenced() && !lane.sleep_for_result(lane_poll_us))
+            if (steady_us() >= deadline_us) fence();
+        if (is_fenced() && lane.abandon(std::move(on_return))) return false;
+        std::unique_lock lock(mutex_);
+        finish(call, lock);
+        return true;
+    }
+
     void work() {
         std::unique_lock lock(mutex_);
-        for (;;) {
-            ++idle_threads_;
-            work_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });
-            --idle_threads_;
-            if (waiting_.empty()) return;
+        while (threads_.wait(work_, lock, [this] { return stopping_ || !waiting_.empty(); }) && !waiting_.empty()) {
             const std::shared_ptr<Call> call = std::move(waiting_.front());
             waiting_.pop_front();
             lock.unlock();
             if (call->kind != CallKind::buffered) delay(*call);
             call->execute();
             lock.lock();
-            finish(call);
+            finish(call, lock);
         }
     }
 
@@ -261,7 +325,13 @@ private:
         }
     }
 
-    void finish(const std::shared_ptr<Call>& call) {
+    void finish(const std::shared_ptr<Call>& call, std::unique_lock<std::mutex>& lock) {
+        while (calls_.size() == 1 && parked_lock_ != nullptr) { // releasing it is a system call, which may hang too
+            std::shared_ptr<DirectoryLock> parked = std::move(parked_lock_);
+            lock.unlock();
+            parked.reset();
+            lock.lock();
+        }
         if (call->kind == CallKind::sync) {
             last_sync_us_ = steady_us();
             sync_us_[syncs_++ % sync_us_.size()] = last_sync_us_ - call->began_us;
@@ -269,14 +339,14 @@ private:
         std::erase(calls_, call);
         call->has_ended = true;
         call->ended.notify_one();
-        if (!calls_.empty()) return;
-        parked_lock_.reset();
-        idle_.notify_all();
+        if (calls_.empty()) idle_.notify_all();
     }
 
     const std::string directory_;
     const std::shared_ptr<const InjectedDelay> delay_us_;
     const std::uint64_t request_timeout_us_;
+    const bool writes_inline_;
+    std::shared_ptr<WriteLanes> lanes_; // null after shut_down()
     std::atomic<bool> fenced_{false};
     std::atomic<std::uint64_t> inline_begun_{0};
     std::atomic<std::uint64_t> inline_ended_{0};
@@ -286,10 +356,9 @@ private:
     std::condition_variable idle_{};
     std::deque<std::shared_ptr<Call>> waiting_{};
     std::vector<std::shared_ptr<Call>> calls_{}; // waiting or running
-    std::vector<kvilt::detail::Thread> threads_{};
-    std::size_t idle_threads_ = 0;
+    ElasticThreads threads_{};
     bool stopping_ = false;
-    std::unique_ptr<DirectoryLock> parked_lock_{};
+    std::shared_ptr<DirectoryLock> parked_lock_{};
     std::shared_ptr<FileSystem> probe_target_{};
     std::weak_ptr<Call> probe_{};
     std::array<std::uint64_t, 3> sync_us_{}; // the durations of the last syncs

@@ -13,7 +13,7 @@ class NodeDisks {
 public:
     // Stuck calls keep `files` alive after the ring has closed.
     NodeDisks(std::shared_ptr<FileSystem> files, const replication::SlowDiskOptions& options)
-        : files_(std::move(files)), request_timeout_us_(to_us(options.request_timeout)) {}
+        : files_(std::move(files)), options_(options) {}
     NodeDisks(const NodeDisks&) = delete;
     NodeDisks& operator=(const NodeDisks&) = delete;
     ~NodeDisks() {
@@ -24,7 +24,7 @@ public:
     Result<std::unique_ptr<FileSystem>> file_system_for(const std::string& directory) {
         KVILT_TRY(check_not_hung(directory));
         const std::lock_guard lock(mutex_);
-        const auto disk = std::make_shared<NodeDisk>(directory, delay_of(directory), request_timeout_us_);
+        const auto disk = std::make_shared<NodeDisk>(directory, delay_of(directory), lanes_, options_);
         std::erase_if(disks_, [](const auto& each) { return each.expired(); });
         disks_.push_back(disk);
         // The I/O threads own the disk too, so its users are counted separately.
@@ -65,7 +65,8 @@ private:
     }
 
     const std::shared_ptr<FileSystem> files_;
-    const std::uint64_t request_timeout_us_;
+    const replication::SlowDiskOptions options_;
+    const std::shared_ptr<WriteLanes> lanes_ = std::make_shared<WriteLanes>();
     mutable std::mutex mutex_{};
     std::vector<std::weak_ptr<NodeDisk>> disks_{};
     std::map<std::string, std::shared_ptr<InjectedDelay>> delays_{};

@@ -11,9 +11,9 @@
 
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/env/no_wait.hpp>
+#include <kvilt/detail/ring/isolation/elastic_threads.hpp>
 #include <kvilt/detail/ring/isolation/mailbox.hpp>
 #include <kvilt/env/network.hpp>
-#include <kvilt/env/thread_executor.hpp>
 
 #include <vector>
 
@@ -24,22 +24,24 @@ constexpr bool only_reads(MessageKind kind) noexcept {
     return kind == MessageKind::read || kind == MessageKind::read_page || kind == MessageKind::group_status;
 }
 
-// Thread-safe. Threads are started on demand.
+// Thread-safe. Threads are started on demand, and end when they are idle.
 class NodeQueue {
 public:
     using KeepWaiting = kvilt::detail::FunctionRef<bool()>; // polled every few milliseconds
 
-    NodeQueue(Endpoint& node, std::size_t bytes_max) : node_(node), bytes_max_(bytes_max) {}
+    NodeQueue(Endpoint& node, std::size_t bytes_max) : node_(node), bytes_max_(bytes_max) {
+        running_.reserve(threads_max);
+    }
     NodeQueue(const NodeQueue&) = delete;
     NodeQueue& operator=(const NodeQueue&) = delete;
     ~NodeQueue() {
         discard();
-        {
-            const std::lock_guard lock(mutex_);
-            stopping_ = true;
-        }
+        std::unique_lock lock(mutex_);
+        stopping_ = true;
+        const auto threads = threads_.release();
+        lock.unlock();
         work_.notify_all();
-        for (kvilt::detail::Thread& thread : threads_) thread.join();
+        for (const kvilt::detail::Thread& thread : threads) thread.join();
     }
 
     // Whether a direct call could overtake a request that has not been applied yet.
@@ -59,7 +61,7 @@ public:
             if (!keep_waiting()) return false;
             wait_until(finished_, lock, steady_us() + poll_us);
         }
-        if (threads_.empty() && !start_thread()) return false;
+        if (threads_.size() == 0 && !start_thread()) return false;
         jobs_.push_back({std::make_unique<OwnedMessage>(request), mailbox, cost, ++last_number_});
         if (mailbox != nullptr) mailbox->expect();
         bytes_.fetch_add(cost, std::memory_order_relaxed);
@@ -142,22 +144,13 @@ private:
             start_thread(); // otherwise the next thread that finishes continues
     }
     bool start_thread() noexcept {
-        KVILT_TRY_BLOCK {
-            threads_.reserve(threads_max);
-            running_.reserve(threads_max);
-            const auto thread = kvilt::detail::Thread::start([this] { work(); });
-            if (!thread) return false;
-            threads_.push_back(*thread);
-        }
-        KVILT_CATCH(...) { return false; }
-        return true;
+        return threads_.start([this] { work(); });
     }
 
     void work() {
         std::unique_lock lock(mutex_);
-        for (;;) {
-            work_.wait(lock, [this] { return stopping_ || (!jobs_.empty() && !turn_is_taken_); });
-            if (stopping_) return;
+        const auto has_work = [this] { return stopping_ || (!jobs_.empty() && !turn_is_taken_); };
+        while (threads_.wait(work_, lock, has_work) && !stopping_) {
             const Job job = std::move(jobs_.front());
             jobs_.pop_front();
             turn_is_taken_ = true;
@@ -196,7 +189,7 @@ private:
     std::uint64_t last_number_ = 0;
     bool turn_is_taken_ = false;
     bool stopping_ = false;
-    std::vector<kvilt::detail::Thread> threads_{};
+    ElasticThreads threads_{};
 };
 
 } // namespace kvilt::cluster

@@ -167,11 +167,13 @@ private:
     }
 
     bool must_fence(NodeDisk& disk) const {
-        const std::uint64_t stalled_us = disk.measure().stalled_us;
+        const NodeDisk::Measurement measured = disk.measure();
+        const std::uint64_t stalled_us = measured.stalled_us;
         if (stalled_us == 0) return false;
         if (stalled_us > probe_interval_us) disk.probe(probe_interval_us); // tells a large sync from a hung disk
         const bool is_outlier = typical_beside(disk) < stalled_us / 4;
         if (is_outlier && stalled_us >= to_us(options_.disk_timeout)) return true;
+        if (is_outlier && measured.client_wait_us >= NodeDisk::client_patience_us) return true;
         const auto node = std::find_if(nodes_.begin(), nodes_.end(),
                                        [&](const Watched& each) { return each.run.disk.get() == &disk; });
         const bool is_running = node != nodes_.end();

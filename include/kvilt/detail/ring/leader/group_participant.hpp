@@ -393,7 +393,7 @@ private:
                 if (keys.emplace(key).second) records.remove(replica_store_.stored(shard, key));
                 return true;
             }));
-        KVILT_TRY(state_.advance_to(records, state_.position(), true));
+        if (!keys.empty()) KVILT_TRY(state_.advance_to(records, state_.position(), true));
         for (const std::string& key : keys) replica_store_.tree().mark_dirty(shard, key);
         session_->next = chunk.next;
         return make_status(true);

@@ -390,13 +390,20 @@ private:
                                 encoded);
         }
         reply.payload = encoded;
-        return answer(group, status, request, reply, sink);
+        if (request.payload.empty() || !status) return answer(group, status, request, reply, sink);
+        send_status(*status, reply, sink); // a page needs no sync: see apply_catch_up()
+        return {};
     }
 
+    // A page acknowledges nothing, because the follower stays incomplete until the last step, which syncs all pages.
     Result<void> apply_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         const auto chunk = CatchUpChunk::decode(request.context);
         if (!chunk) return failure(Errc::corruption, "catch up", "the catch-up data is malformed");
-        return answer(group, group.take(leader_of(request), *chunk, request.payload), request, reply, sink);
+        KVILT_TRY_ASSIGN(status, group.take(leader_of(request), *chunk, request.payload));
+        if (chunk->step != CatchUpChunk::Step::page || !status.done) return answer(group, status, request, reply, sink);
+        KVILT_ASSERT(status.incomplete);
+        send_status(status, reply, sink);
+        return {};
     }
 
     RequestHandler<P, Members> base_;

@@ -87,7 +87,7 @@ public:
         for (const auto& disk : disks)
             if (disk != nullptr && disk->is_fenced()) return disk->fenced_error();
         for (Result<void>& closed : results) KVILT_TRY(std::move(closed));
-        return {};
+        return covered;
     }
 
     // Stops a ring that was not closed, with at most one write per node to record the shutdown. If it fails, the node
@@ -136,7 +136,7 @@ public:
         return impatience;
     }
 
-    // A node cannot be stopped while a client's thread is stuck inside it, which only an unsynced write can be.
+    // A node cannot be stopped while a client's thread is stuck inside it, which takes `write_on_calling_thread`.
     Result<void> check_stoppable([[maybe_unused]] NodeId node) const {
         if constexpr (isolates_disks<Ring>)
             if (nodes_.slot(node).is_congested())
@@ -149,7 +149,9 @@ public:
 
     // Records a clean close only if the node has all writes. Otherwise, its next run is compared with the others.
     Result<void> close_detached(NodeId node, Node& member) const {
-        return nodes_.slot(node).lacks_dropped_writes() ? member.engine().close() : member.close();
+        KVILT_TRY(nodes_.slot(node).lacks_dropped_writes() ? member.engine().close() : member.close());
+        nodes_.slot(node).set_may_have_unsynced_writes(false);
+        return {};
     }
 
     // ---- Starting one node
@@ -300,6 +302,9 @@ private:
             } else if (members[node] != nullptr) {
                 if constexpr (P::on_disk) opener_.ring_identity().publish_generation(NodeId{node});
                 nodes_.slot(NodeId{node}).attach(std::move(members[node]));
+                nodes_.slot(NodeId{node}).change_record([](NodeRecord& record) {
+                    record.inherited_doubts = record.doubts;
+                });
                 any = true;
             }
         }

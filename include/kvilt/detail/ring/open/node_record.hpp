@@ -25,6 +25,7 @@ struct NodeRecord {
     std::uint64_t runs = 0;                  // number of starts
     std::uint64_t doubts = 0;                // number of doubts so far
     std::uint64_t settled_doubts = 0;        // `doubts` before the last anti-entropy with all other replicas
+    std::uint64_t inherited_doubts = 0;      // `doubts` when the ring opened, which concern no write made since
     std::uint64_t settled_refusals = 0;      // refused hints before that anti-entropy round
     std::uint64_t settled_failed_writes = 0; // failed writes before that anti-entropy round
     std::uint64_t settled_corruptions = 0;   // corruption errors before the last scrub

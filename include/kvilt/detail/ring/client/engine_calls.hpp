@@ -1,0 +1,138 @@
+// Runs sync(), flush() and compact() on the engines of a ring, and decides whether enough of them have taken part.
+// docs/decisions/0088-clients-make-no-blocking-system-calls.md
+//
+// Such a call succeeds if both of these hold for every shard:
+// 1. A write quorum of its replicas has completed the call.
+// 2. No acknowledged write can exist only on the other nodes, unsynced. Either those nodes are too few to have
+//    acknowledged a write, or a replica that has missed no write has completed the call.
+#pragma once
+
+#include <kvilt/detail/ring/in_parallel.hpp>
+#include <kvilt/detail/ring/ring_nodes.hpp>
+
+#include <vector>
+
+namespace kvilt::cluster {
+
+// Serves one call.
+template <class Ring>
+class EngineCalls {
+public:
+    using Act = kvilt::detail::FunctionRef<Result<void>(engine::EngineOf<typename Ring::P>&)>;
+
+    // `plan` is that of a write at the standard level. No write has been acknowledged by fewer than `acks_min` nodes.
+    EngineCalls(const RingNodes<Ring>& nodes, Executor* executor, const WritePlan& plan, std::size_t acks_min)
+        : nodes_(nodes), executor_(nodes.supervisor() != nullptr ? executor : nullptr), plan_(plan),
+          acks_min_(acks_min) {
+        const Pass pass(nodes_.gate());
+        for (std::uint32_t number = 0; number < nodes_.slot_count(); ++number)
+            parts_.push_back({.slot = nodes_.known(NodeId{number}) ? &nodes_.slot(NodeId{number}) : nullptr});
+    }
+
+    // Calls act() concurrently. Waits for suspects only if the other nodes may lack a write.
+    Result<void> run(const char* operation, Act act) {
+        const Supervisor::Impatience impatience(nodes_.supervisor());
+        call_nodes(act, false);
+        if (!every_shard([&](const Tally& tally) { return tally.current >= plan_.needed; })) call_nodes(act, true);
+        if (every_shard([&](const Tally& tally) { return tally.done >= plan_.needed && is_covered(tally); })) return {};
+        KVILT_TRY(first_error_);
+        return too_many_down(operation);
+    }
+
+    // Checks condition 2 for a caller that is about to sync all running nodes itself.
+    Result<void> check_running_nodes_suffice(const char* operation) {
+        for (Part& part : parts_)
+            if (part.slot != nullptr)
+                part.is_done =
+                    part.slot->with([&](Member<Ring>& node) { part.is_current = is_current(*part.slot, node); });
+        if (every_shard([&](const Tally& tally) { return is_covered(tally); })) return {};
+        return too_many_down(operation);
+    }
+
+private:
+    using Pass = typename RingNodes<Ring>::Gate::Pass;
+
+    struct Part {
+        NodeSlot<Ring>* slot; // null unless the node is a member
+        bool is_done = false;
+        bool is_current = false; // it had missed no write
+    };
+    struct Tally {
+        std::size_t done = 0;
+        std::size_t current = 0;
+        std::size_t unsynced = 0;
+    };
+
+    bool is_covered(const Tally& tally) const noexcept { return tally.unsynced < acks_min_ || tally.current != 0; }
+
+    static bool is_current(const NodeSlot<Ring>& slot, const Member<Ring>& node) {
+        const NodeRecord record = slot.record();
+        return record.doubts <= std::max(record.settled_doubts, record.inherited_doubts) &&
+               node.failed_writes() == record.settled_failed_writes;
+    }
+
+    void call_nodes(Act act, bool includes_suspects) {
+        const auto call_node = [&](std::size_t number) {
+            Part& part = parts_[number];
+            Result<void> result;
+            if (part.slot == nullptr || part.is_done) return result;
+            if constexpr (isolates_disks<Ring>)
+                if (IsolatedNode* const isolated = part.slot->isolated()) {
+                    if (!isolated->drain(includes_suspects)) return result;
+                }
+            part.slot->with([&](Member<Ring>& node) {
+                part.is_current = is_current(*part.slot, node);
+                result = act(node.engine());
+                part.is_done = result.has_value();
+            });
+            return result;
+        };
+        for (Result<void>& result : cluster::in_parallel(executor_, parts_.size(), call_node))
+            if (first_error_) first_error_ = std::move(result);
+    }
+
+    bool every_shard(kvilt::detail::FunctionRef<bool(const Tally&)> holds) const {
+        const auto count = [](const Part& part, Tally& tally) {
+            tally.done += part.is_done;
+            tally.unsynced += !part.is_done && part.slot != nullptr && part.slot->may_have_unsynced_writes();
+        };
+        Tally of_ring;
+        std::size_t members = 0;
+        for (const Part& part : parts_) {
+            count(part, of_ring);
+            members += part.slot != nullptr;
+        }
+        if (of_ring.done == members) return true;
+        const Pass pass(nodes_.gate());
+        for (ShardId shard = 0; shard < nodes_.placement().shards(); ++shard) {
+            Tally tally = plan_.uses_fallback_nodes ? of_ring : Tally(); // any node can acknowledge a sloppy write
+            for (const NodeId replica : nodes_.placement().replicas(shard)) {
+                if (replica.number >= parts_.size()) continue; // it has joined during the call
+                const Part& part = parts_[replica.number];
+                if (!plan_.uses_fallback_nodes) count(part, tally);
+                tally.current += part.is_done && part.is_current && !nodes_.placement().may_lack(shard, replica);
+            }
+            if (!holds(tally)) return false;
+        }
+        return true;
+    }
+
+    Result<void> too_many_down(const char* operation) const {
+        std::string down;
+        for (std::size_t number = 0; number < parts_.size(); ++number)
+            if (parts_[number].slot != nullptr && !parts_[number].is_done)
+                down.append(down.empty() ? "node " : ", node ").append(std::to_string(number));
+        return failure(Errc::unavailable, operation,
+                       "acknowledged writes may not be durable, because nodes that hold them are down (" + down +
+                           "): start or replace these nodes");
+    }
+
+    const RingNodes<Ring>& nodes_;
+    Executor* executor_;
+    WritePlan plan_;
+    std::size_t acks_min_;
+    std::vector<Part> parts_{};
+    Result<void> first_error_{};
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,112 @@
+// With default options, no call waits for a hung disk, and sync() says whether the writes are durable.
+#include "../../../rings.hpp"
+#include "slow_world.hpp"
+#include <atomic>
+
+namespace stalls {
+
+using namespace ring;
+
+TEST_CASE_TEMPLATE("unsynced writes succeed while every call to one disk hangs", Store, presets::Riak,
+                   presets::RedisCluster) {
+    SlowWorld world;
+    auto store = world.open<Store>({});
+    for (int n = 0; n < 20; ++n) store.put(key(n), value(n)).value();
+    store.sync().value();
+    world.hang([](const Call& call) { return is_on(call, 1); });
+    for (int n = 20; n < 60; ++n) {
+        const auto written = store.put(key(n), value(n));
+        if (!written && Store::template has<Capability::leader>) continue; // its leader was being replaced
+        REQUIRE(written.has_value());
+        CHECK(store.get(key(n)).value() == value(n));
+    }
+    CHECK(store.sync().has_value());
+    CHECK(store.compact().has_value());
+    CHECK(!store.verify().has_value());
+    (void)store.stats();
+    CHECK(store.cluster().nodes().size() == 3);
+    CHECK(!store.cluster().health().empty());
+    (void)store.close();
+    CHECK(world.stuck_calls() > 0);
+}
+
+TEST_CASE("only an option makes a client's thread write to a file") {
+    for (const bool is_direct : {false, true}) {
+        SlowWorld world;
+        auto store = world.open<Careful>({.replication = {.slow_disks = {.write_on_calling_thread = is_direct}}});
+        std::atomic<int> own_calls{0};
+        world.hang([&, client = std::this_thread::get_id()](const Call&) {
+            own_calls += std::this_thread::get_id() == client;
+            return false;
+        });
+        for (int n = 0; n < 200; ++n) store.put(key(n), value(n)).value();
+        world.heal();
+        CHECK((own_calls != 0) == is_direct);
+    }
+}
+
+TEST_CASE("sync() needs a write quorum, and a node that has each write") {
+    MemoryWorld world;
+    auto options = small<Careful>(3);
+    options.log.sync = Sync::never;
+    auto store = Careful::open("ring", options, world.environment()).value();
+    store.put("key", "value").value();
+    SUBCASE("one failing disk is dispensable") {
+        world.inject({.for_ever = true, .path = "node-1"});
+        CHECK(store.sync().has_value());
+        CHECK(store.flush().has_value());
+    }
+    SUBCASE("nodes go down one by one") {
+        store.cluster().crash(NodeId{0}).value();
+        CHECK(store.sync().has_value());
+        CHECK(!store.verify().has_value());
+        store.put("key", "unsynced").value();
+        store.cluster().crash(NodeId{1}).value();
+        CHECK(!store.sync().has_value());
+        CHECK(!store.flush().has_value());
+        CHECK(!store.compact().has_value());
+        store.cluster().crash(NodeId{2}).value();
+        CHECK(!store.close().has_value());
+    }
+    SUBCASE("the only node that has a write is down") {
+        for (const std::uint32_t node : {1U, 2U}) store.cluster().stop(NodeId{node}).value();
+        store.put("key", "lonely", {.level = ConsistencyLevel::one}).value();
+        store.cluster().crash(NodeId{0}).value();
+        for (const std::uint32_t node : {1U, 2U}) store.cluster().start(NodeId{node}).value();
+        CHECK(!store.sync().has_value());
+        store.cluster().start(NodeId{0}).value();
+        CHECK(store.sync().has_value());
+    }
+}
+
+TEST_CASE("a follower catches up without a sync for each slot") {
+    MemoryWorld world;
+    int syncs = 0;
+    auto store =
+        presets::DynamoDb::open("ring", {.replication = {.recent_writes_max = 2}}, world.environment()).value();
+    store.cluster().stop(NodeId{2}).value();
+    for (int n = 0; n < 400; ++n) store.put(key(n), value(n)).value();
+    world.on_call([&](const Call& call) { syncs += call.done && call.kind == CallKind::sync; });
+    store.cluster().start(NodeId{2}).value();
+    store.cluster().stop(NodeId{0}).value();
+    for (int n = 0; n < 400; ++n) REQUIRE(store.get(key(n)).value() == value(n));
+    CHECK(syncs < 150);
+}
+
+TEST_CASE("the threads of a burst end although light traffic continues") {
+    const auto threads = [] { return Environment::system().files->list("/proc/self/task").value().size(); };
+    SlowWorld world;
+    auto store = world.open<Careful>({.log = {.sync = Sync::every_write}});
+    store.put("first", "value").value();
+    const std::size_t before = threads();
+    world.hang([](const Call& call) { return call.kind == CallKind::sync; });
+    {
+        std::vector<std::jthread> writers;
+        for (int n = 0; n < 24; ++n) writers.emplace_back([&, n] { (void)store.put(key(n), "value"); });
+        std::this_thread::sleep_for(200ms);
+        world.heal();
+    }
+    CHECK(eventually([&] { return store.put("key", "value") && threads() <= before + 6; }));
+}
+
+} // namespace stalls
