@@ -41,6 +41,7 @@ endif()
 add_test(NAME bench_simple_kv COMMAND bench_simple_kv)
 add_test(NAME bench_placement COMMAND bench_placement)
 add_test(NAME bench_ring_cost COMMAND bench_ring_cost 1000)
+add_test(NAME bench_ring_rates COMMAND bench_ring_rates 100)
 add_test(NAME bench_slow_disk COMMAND bench_slow_disk 0.2)
 add_test(NAME bench_two_threads COMMAND bench_two_threads 1000)
 add_test(NAME bench_growth COMMAND bench_growth 100)
@@ -51,5 +52,5 @@ add_test(NAME bench_gossip COMMAND bench_gossip 20 3 0.1)
 add_test(NAME bench_scale COMMAND bench_scale 1000)
 add_test(NAME bench_upgrade COMMAND bench_upgrade 1000)
 set_tests_properties(bench_simple_kv bench_placement bench_ring_cost bench_two_threads bench_growth bench_erase_range
-    bench_backups bench_moves bench_gossip bench_scale bench_slow_disk bench_upgrade
+    bench_backups bench_moves bench_gossip bench_scale bench_slow_disk bench_upgrade bench_ring_rates
     PROPERTIES LABELS bench TIMEOUT 120)

@@ -213,6 +213,7 @@ private:
     template <class Backend>
     Result<Backup> add_nodes(Backend& ring) {
         if constexpr (!Backend::Ring::P::durable) KVILT_TRY(ring.flush());
+        const auto impatience = ring.nodes().impatience();
         // These locks prevent shard moves and tombstone purges until the backup has pinned its files.
         std::unique_lock members(ring.upkeep().members_mutex);
         std::unique_lock others(ring.operator_mutex());

@@ -51,7 +51,7 @@ public:
             if (!cluster.known(NodeId{number})) continue;
             auto& node_slot = cluster.node_slot(NodeId{number});
             auto guard = std::make_unique<Guard>(node_slot.in_flight());
-            if (!*guard) {
+            if (!*guard || node_slot.is_congested()) {
                 down_.push_back(NodeId{number});
                 continue;
             }

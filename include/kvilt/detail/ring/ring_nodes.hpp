@@ -91,6 +91,7 @@ public:
         if constexpr (isolates_disks<Ring>) return isolation_ != nullptr ? &isolation_->supervisor : nullptr;
         return nullptr;
     }
+    Supervisor::Impatience impatience() const { return Supervisor::Impatience(supervisor()); }
     LagObserver* lag_observer() noexcept { return supervisor() != nullptr ? this : nullptr; }
 
     NodeDisks& disks() const noexcept { return *isolation_->disks; }

@@ -71,6 +71,7 @@ public:
         cluster_.scheduler().stop();
         const auto reserve = opener_.use_reserve();
         cluster_.scheduler().save_unsettled_nodes();
+        Result<void> covered = cluster_.engine_calls().check_running_nodes_suffice("close");
         (void)begin_generation(); // on failure, closing the affected node reports the error
         std::vector<std::unique_ptr<Node>> members;
         std::vector<std::shared_ptr<NodeDisk>> disks;
