@@ -38,6 +38,9 @@ namespace kvilt {
 /// `static constexpr bool scattered = true` and providing `Capability::ordered_placement`. A scan then merges the
 /// results from all nodes.
 ///
+/// Nodes can join and leave a ring whose map defines `std::vector<double> shard_sizes() const`, which returns the
+/// expected fraction of all keys in each shard. Whole shards then move between the nodes.
+///
 /// To test a policy, use the checks in `<kvilt/testing/laws/partition.hpp>`. partition::HashMod is a short example.
 template <class P>
 concept PartitionPolicy =

@@ -29,6 +29,8 @@ public:
 
     std::size_t size() const noexcept { return node_.size(); }
     NodeId node(std::size_t point) const noexcept { return NodeId{node_[point]}; }
+    // Returns the fraction of all hashes that belongs to each point.
+    KVILT_DECL std::vector<double> arc_lengths() const;
 
     // Returns the first point at or after `hash`, wrapping around. The search starts at the bucket selected by the top
     // bits of the hash. It is short, because a bucket holds less than one point on average.
@@ -50,8 +52,11 @@ private:
 /// Consistent hashing with virtual nodes, as in Dynamo and Cassandra.
 ///
 /// Each node owns a number of points (tokens) on a ring of hashes, and a key belongs to the first point at or after its
-/// hash. Lookups take constant expected time. Adding or removing a node at the end of the list, or changing a node's
-/// capacity, only moves keys to or from that node. A node whose capacity rounds to zero points owns no keys.
+/// hash. Lookups take constant expected time. A node whose capacity rounds to zero points starts without keys.
+///
+/// In a replicated store, nodes can join, leave and change their capacity, which only moves keys to or from that node.
+/// The points are fixed when the store is created. A new node takes over existing points, whose arcs add up to at most
+/// its fair share. For a good balance, create the ring with at least four points per node that it will ever have.
 ///
 /// Sources: Karger et al., "Consistent Hashing and Random Trees", 1997; DeCandia et al., "Dynamo: Amazon's Highly
 /// Available Key-value Store", 2007.
@@ -63,7 +68,7 @@ struct Ring {
     static_assert(VirtualNodes >= 1,
                   "kvilt: partition::Ring requires at least one virtual node. Use the default, partition::Ring<128>.");
 
-    /// The nodes of the store. Set them through the `.partition` field of the store's options.
+    /// The initial nodes of the store. Set them through the `.partition` field of the store's options.
     struct Options {
         /// The nodes of the store, at most 4,096. An empty list stands for three equal nodes, or one node per replica
         /// if the replication factor is higher.
@@ -113,6 +118,8 @@ struct Ring {
         ShardId shard_of(Bytes key) const noexcept { return static_cast<ShardId>(points_.find(mix(hash_key(key)))); }
         /// Returns the total number of points.
         std::size_t shards() const noexcept { return points_.size(); }
+        /// Returns the fraction of all hashes that each shard covers. Membership changes weigh shards by it.
+        std::vector<double> shard_sizes() const { return points_.arc_lengths(); }
         /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
         /// Returns the node that holds the first replica of `shard`.

@@ -27,4 +27,12 @@ KVILT_DECL RingPoints::RingPoints(const NodeList& nodes, std::size_t virtual_nod
     }
 }
 
+KVILT_DECL std::vector<double> RingPoints::arc_lengths() const {
+    if (size() == 1) return {1.0};
+    std::vector<double> lengths;
+    for (std::size_t point = 0; point < size(); ++point) // the first arc wraps around, as does the subtraction
+        lengths.push_back(static_cast<double>(at_[point] - at_[(point + size() - 1) % size()]) * 0x1p-64);
+    return lengths;
+}
+
 } // namespace kvilt::partition::detail

@@ -142,9 +142,10 @@ public:
 private:
     using Cluster = std::remove_reference_t<decltype(detail::BackendAccess::backend(std::declval<S&>()))>;
     using Ring = typename Cluster::Ring;
-    static_assert(cluster::members_can_change<Ring>,
-                  "kvilt: Rebalancer requires a ring that supports membership changes. Use partition::Slots or Range, "
-                  "and either replication::Quorum or LeaderFollower<N> with N >= 3 and without Ack::async.");
+    static_assert(
+        cluster::members_can_change<Ring>,
+        "kvilt: Rebalancer requires a ring that supports membership changes. Use partition::Ring, Slots or Range, "
+        "and either replication::Quorum or LeaderFollower<N> with N >= 3 and without Ack::async.");
     static constexpr bool splits = cluster::shards_can_split<Ring>;
     static constexpr std::size_t exchanges_max = 16; // per step
     static constexpr double requests_min = 3'000;    // the fewest requests to act on; yields about 50 samples

@@ -41,6 +41,7 @@ void expect_no_violation(std::uint64_t seeds) {
 
 TEST_CASE("a leader-based ring is linearizable per key during membership changes") {
     expect_no_violation<Led<partition::Slots<12>>>(200);
+    expect_no_violation<Led<partition::Ring<3>>>(40);
 }
 
 TEST_CASE("shards that share a leader are linearizable per key during membership changes") {

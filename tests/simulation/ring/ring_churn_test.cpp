@@ -36,11 +36,11 @@ TEST_CASE("strict quorums are regular during membership changes") {
 }
 
 TEST_CASE("no sibling is lost during membership changes") {
-    using Ring = churn::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>;
+    using Ring = churn::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>, partition::Ring<3>>;
     expect_no_violation<Ring>(200, ring::keeps_siblings);
 }
 
 TEST_CASE("sloppy quorums converge during membership changes") {
-    using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::sloppy>>;
+    using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::sloppy>, partition::Ring<3>>;
     expect_no_violation<Ring>(200, ring::converges);
 }

@@ -27,9 +27,10 @@ using namespace kvilt;
 
 // ---- policies that are chosen at run time
 
-// partition::Ring<1>, Slots<12> or Range.
+// partition::Ring<1>, Ring<3>, Slots<12> or Range.
 struct AnyPartition : partition::Range {
-    using AnyMap = std::variant<partition::Ring<1>::Map, partition::Slots<12>::Map, Range::Map>;
+    using AnyMap =
+        std::variant<partition::Ring<1>::Map, partition::Ring<3>::Map, partition::Slots<12>::Map, Range::Map>;
     struct Options : Range::Options {
         AnyMap (*make)(const Options&, std::size_t replication_factor) = nullptr;
     };
@@ -63,6 +64,12 @@ struct AnyPartition : partition::Range {
         }
         std::string layout() const {
             return std::visit([](const auto& map) { return map.layout(); }, map_);
+        }
+
+        // Only for Ring<3>, on which the members change.
+        std::vector<double> shard_sizes() const {
+            const auto* const ring = std::get_if<partition::Ring<3>::Map>(&map_);
+            return ring != nullptr ? ring->shard_sizes() : std::vector<double>();
         }
 
         // Only for Slots: allows another replication factor.
@@ -158,7 +165,7 @@ struct Exactly {
 template <class Conflict, class Replication, class Partition = partition::Ring<1>>
 struct Of {
     static constexpr bool has_leader = Replication::kind == ReplicationKind::leader;
-    // With leaders on partition::Ring, nodes have no table of members, and are other code. Sites have another
+    // With leaders, partition::Ring<1> stands for rings whose members never change. Sites have another
     // placement.
     static constexpr bool keeps_partition = sites_of<Replication> > 1 ||
                                             (has_leader && std::is_same_v<Partition, partition::Ring<1>>);

@@ -49,6 +49,8 @@ void use(MemoryWorld& world, const std::string& directory, const typename S::Opt
         check_contents(store);
         store.put("new", "value").value();
         Names::open(store, "names").value().put(3, "cy").value();
+        CHECK(store.cluster().join().value().shards > 0);
+        store.cluster().leave(NodeId{0}).value();
         store.close().value();
     }
     auto store = S::open(directory, options, world.environment()).value();

@@ -41,7 +41,7 @@ using Careful = assemble<memtable::Art<threads::Many>, log::Written, table::Lsm<
 using Ranged = assemble<memtable::Art<threads::Many>, log::Mapped, table::None, partition::Range,
                         replication::Quorum<3, 2, 2>, conflict::LastWriteWins<clocks::ProcessWide>>;
 
-// Single-threaded rings with scans and no SSTables. The first has fixed membership; in the second, nodes can change.
+// Single-threaded rings with scans and no SSTables. The second can change its replication factor.
 template <class Replication, class Conflict = conflict::LastWriteWins<>>
 using Of = assemble<memtable::Art<>, log::Written, table::None, partition::ScatterGather<partition::Ring<16>>,
                     Replication, Conflict>;
@@ -98,9 +98,9 @@ template <class Partition, class Replication = replication::LeaderFollower<3>>
 using LeadersOf =
     assemble<memtable::Art<threads::Many>, log::Written, table::None, Partition, Replication, conflict::Overwrite>;
 
-// Its nodes are fixed.
+// Its shards differ in size.
 using Leaders = LeadersOf<partition::ScatterGather<partition::Ring<16>>, LeaderWithAnyAck<3>>;
-// Nodes can join and leave.
+// Its shards are equal.
 using SlottedLeaders = LeadersOf<partition::ScatterGather<partition::Slots<64>>, LeaderWithAnyAck<3>>;
 // Its shards can be split.
 using RangedLeaders = LeadersOf<partition::Range>;

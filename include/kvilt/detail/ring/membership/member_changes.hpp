@@ -353,6 +353,9 @@ private:
     Result<void> change_table(MemberChange& change, bool& settled, const std::vector<NodeId>& lost = {}) {
         if constexpr (Ring::P::on_disk)
             if (placement().members_version() == 0) {
+                MemberTable table = placement().members();
+                KVILT_TRY(apply(change, table)); // a refused change must not lock out older releases
+                if (!placement().shard_sizes().empty()) cluster_.opener().ring_identity().set_moves_weighted_shards();
                 // Releases that predate the member table refuse a ring with more generations than initial nodes.
                 cluster_.opener().ring_identity().grow(front() + 1);
                 KVILT_TRY(cluster_.lifecycle().share_generations());

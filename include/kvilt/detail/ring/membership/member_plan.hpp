@@ -49,14 +49,27 @@ KVILT_DECL Neighbours neighbours(const MemberTable& table, std::span<const NodeI
 // Computes moves from the table alone, so that an interrupted change can resume at any point. Each node's target
 // replica count is proportional to its capacity, and replicas move only from nodes above their target to nodes below
 // it. A join therefore moves only the new node's share, and a leave only the leaving node's.
+//
+// Shards of unequal size (the arcs of partition::Ring) are weighed instead of counted, and placed largest first. The
+// targets cannot be met exactly then, and the initial placement misses them, so two more rules apply:
+//
+// 1. A replica moves between two nodes that stay only if one of them is resizing. A change therefore causes no traffic
+//    between other nodes.
+// 2. Such a move takes a resizing node towards its target, and never past it. A join therefore moves at most the new
+//    node's share, and repeated planning terminates.
 class MovePlan {
 public:
-    KVILT_DECL explicit MovePlan(const MemberTable& table);
+    // `sizes` holds the fraction of all keys in each shard, or is empty if the shards are equal.
+    KVILT_DECL MovePlan(const MemberTable& table, std::span<const double> sizes);
 
-    // At most one move per shard, in ascending order. Further moves may be needed afterwards.
+    // At most one move per shard. Further moves may be needed afterwards.
     const std::vector<ShardMove>& moves() const noexcept { return moves_; }
 
 private:
+    // Whether the partner of a resizing node must also stay on its side of its target.
+    enum class Fit : std::uint8_t { exact, loose };
+
+    std::size_t weight(ShardId shard) const noexcept { return weights_.empty() ? 1 : weights_[shard]; }
     bool present(std::size_t node) const noexcept { return table_.members[node].state == MemberState::present; }
     KVILT_DECL std::ptrdiff_t surplus(std::size_t node) const noexcept;
 
@@ -67,19 +80,22 @@ private:
 
     // Plans the most urgent move among the shard's replicas for which there is a receiver. Dead replicas come first: a
     // leaving node may hold the only remaining copy of a write that the dead node also acknowledged, and in a ring with
-    // leaders the receiver does not read from its source.
-    KVILT_DECL void plan(ShardId shard);
+    // leaders the receiver does not read from its source. Returns whether it planned a move.
+    KVILT_DECL bool plan(ShardId shard, Fit fit);
 
     KVILT_DECL bool is_more_urgent(NodeId a, NodeId b) const noexcept;
     KVILT_DECL int urgency(NodeId replica) const noexcept;
 
     // Returns the node that should take the replica of `from`, or no_node.
-    KVILT_DECL NodeId receiver(ShardId shard, NodeId from) const;
+    KVILT_DECL NodeId receiver(ShardId shard, NodeId from, Fit fit) const;
+    // Returns whether a move from a node that stays, and is above its target, is worthwhile.
+    KVILT_DECL bool improves_balance(ShardId shard, NodeId from, NodeId to, Fit fit) const noexcept;
 
     KVILT_DECL bool is_better(ShardId shard, NodeId from, NodeId a, NodeId b) const;
     KVILT_DECL Neighbours neighbours(ShardId shard, NodeId from, NodeId node) const;
 
     const MemberTable& table_;
+    std::vector<std::size_t> weights_{}; // by shard; empty if the shards are equal
     std::vector<std::size_t> load_;
     std::vector<std::size_t> target_;
     std::vector<ShardMove> moves_{};
@@ -89,8 +105,8 @@ private:
 KVILT_DECL void list_move(MemberTable& table, const ShardMove& move);
 
 // Adds up to `moves_max` planned moves to a table that has none. No node is both a source and a receiver, so all
-// sources can learn the table before any receiver does.
-KVILT_DECL void begin_moves(MemberTable& table, std::size_t moves_max);
+// sources can learn the table before any receiver does. Resizing ends when nothing is left to move.
+KVILT_DECL void begin_moves(MemberTable& table, std::size_t moves_max, std::span<const double> sizes = {});
 
 // Commits the moves. Call once every receiver has all the data; the sources may then drop it.
 KVILT_DECL void end_moves(MemberTable& table);
@@ -126,7 +142,8 @@ KVILT_DECL void add_replicas(MemberTable& table, std::size_t copies, NodeId fres
 KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table) noexcept;
 
 // Applies a change to the table. Idempotent. Returns Errc::invalid_argument if the change is not allowed.
-KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table);
+// `is_weighted` says that the shards differ in size, in which case the table records which nodes are resizing.
+KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bool is_weighted = false);
 
 // Returns the number of replicas that must still move before every node has its share.
 template <class Placement>
@@ -135,11 +152,11 @@ std::uint64_t remaining_moves(const Placement& placement) {
     if constexpr (requires { placement.by_group(table); }) {
         const MemberTable groups = placement.by_group(table);
         std::uint64_t remaining = 0;
-        const MovePlan plan(groups);
+        const MovePlan plan(groups, placement.unit_sizes());
         for (const ShardMove& move : plan.moves()) remaining += placement.shards_in_unit(move.shard);
         return remaining;
     } else {
-        return MovePlan(table).moves().size();
+        return MovePlan(table, placement.shard_sizes()).moves().size();
     }
 }
 

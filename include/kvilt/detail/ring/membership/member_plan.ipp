@@ -1,6 +1,7 @@
 // Definitions for member_plan.hpp.
 #pragma once
 
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/ring/membership/member_plan.hpp>
 
 namespace kvilt::cluster {
@@ -17,11 +18,27 @@ KVILT_DECL Neighbours neighbours(const MemberTable& table, std::span<const NodeI
     return neighbours;
 }
 
-KVILT_DECL MovePlan::MovePlan(const MemberTable& table)
+KVILT_DECL MovePlan::MovePlan(const MemberTable& table, std::span<const double> sizes)
     : table_(table), load_(table.members.size()), target_(table.members.size()) {
-    for (const NodeId replica : table.replicas) ++load_[replica.number];
+    KVILT_ASSERT(sizes.empty() || sizes.size() == table.shards());
+    constexpr std::size_t weight_min = 4; // exceeds the rounding error of the targets
+    for (const double size : sizes) weights_.push_back(static_cast<std::size_t>(size * 0x1p24) + weight_min);
+    std::vector<ShardId> shards;
+    for (ShardId shard = 0; shard < table.shards(); ++shard) {
+        shards.push_back(shard);
+        for (const NodeId replica : table.replicas_of(shard)) load_[replica.number] += weight(shard);
+    }
     compute_targets();
-    for (ShardId shard = 0; shard < table.shards(); ++shard) plan(shard);
+    if (weights_.empty()) {
+        for (const ShardId shard : shards) plan(shard, Fit::exact);
+        return;
+    }
+    std::sort(shards.begin(), shards.end(),
+              [this](ShardId a, ShardId b) { return weight(a) == weight(b) ? a < b : weight(a) > weight(b); });
+    std::vector<ShardId> unmoved;
+    for (const ShardId shard : shards)
+        if (!plan(shard, Fit::exact)) unmoved.push_back(shard);
+    for (const ShardId shard : unmoved) plan(shard, Fit::loose);
 }
 
 KVILT_DECL std::ptrdiff_t MovePlan::surplus(std::size_t node) const noexcept {
@@ -29,7 +46,9 @@ KVILT_DECL std::ptrdiff_t MovePlan::surplus(std::size_t node) const noexcept {
 }
 
 KVILT_DECL void MovePlan::compute_targets() {
-    std::size_t left = table_.replicas.size();
+    std::size_t left = 0;
+    for (const std::size_t load : load_) left += load;
+    const std::size_t all_shards = left / table_.copies;
     std::vector<std::size_t> open;
     for (std::size_t node = 0; node < load_.size(); ++node)
         if (present(node)) open.push_back(node);
@@ -39,10 +58,10 @@ KVILT_DECL void MovePlan::compute_targets() {
         const std::size_t before = left;
         std::erase_if(open, [&](std::size_t node) {
             if (static_cast<double>(before) * table_.members[node].spec.capacity / sum <
-                static_cast<double>(table_.shards()))
+                static_cast<double>(all_shards))
                 return false;
-            target_[node] = table_.shards();
-            left -= table_.shards();
+            target_[node] = all_shards;
+            left -= all_shards;
             return again = true;
         });
     }
@@ -64,17 +83,18 @@ KVILT_DECL double MovePlan::capacity_of(const std::vector<std::size_t>& nodes) c
     return sum;
 }
 
-KVILT_DECL void MovePlan::plan(ShardId shard) {
+KVILT_DECL bool MovePlan::plan(ShardId shard, Fit fit) {
     ShardMove best{shard, no_node, no_node};
     for (const NodeId replica : table_.replicas_of(shard)) {
         if (present(replica.number) && surplus(replica.number) <= 0) continue;
         if (best.from != no_node && !is_more_urgent(replica, best.from)) continue;
-        if (const NodeId to = receiver(shard, replica); to != no_node) best = {shard, replica, to};
+        if (const NodeId to = receiver(shard, replica, fit); to != no_node) best = {shard, replica, to};
     }
-    if (best.from == no_node) return;
-    --load_[best.from.number];
-    ++load_[best.to.number];
+    if (best.from == no_node) return false;
+    load_[best.from.number] -= weight(shard);
+    load_[best.to.number] += weight(shard);
     moves_.push_back(best);
+    return true;
 }
 
 KVILT_DECL bool MovePlan::is_more_urgent(NodeId a, NodeId b) const noexcept {
@@ -87,16 +107,27 @@ KVILT_DECL int MovePlan::urgency(NodeId replica) const noexcept {
     return state == MemberState::present ? 0 : state == MemberState::leaving ? 1 : 2;
 }
 
-KVILT_DECL NodeId MovePlan::receiver(ShardId shard, NodeId from) const {
+KVILT_DECL NodeId MovePlan::receiver(ShardId shard, NodeId from, Fit fit) const {
     const bool must_move = !present(from.number);
     NodeId to = no_node;
     for (std::uint32_t number = 0; number < load_.size(); ++number) {
         const NodeId node{number};
-        if (!present(number) || table_.is_replica(shard, node) || (!must_move && surplus(number) >= 0)) continue;
+        if (!present(number) || table_.is_replica(shard, node)) continue;
+        if (!must_move && !improves_balance(shard, from, node, fit)) continue;
         if (!must_move && neighbours(shard, from, node) > neighbours(shard, from, from)) continue;
         if (to == no_node || is_better(shard, from, node, to)) to = node;
     }
     return to;
+}
+
+KVILT_DECL bool MovePlan::improves_balance(ShardId shard, NodeId from, NodeId to, Fit fit) const noexcept {
+    const std::ptrdiff_t excess = surplus(from.number), room = -surplus(to.number);
+    if (weights_.empty()) return room > 0;
+    const bool shrinks = table_.members[from.number].is_resizing, grows = table_.members[to.number].is_resizing;
+    if (!shrinks && !grows) return false;
+    const auto size = static_cast<std::ptrdiff_t>(weight(shard)) - 1; // the targets are rounded
+    if (fit == Fit::exact || (shrinks && grows)) return size <= excess && size <= room;
+    return size <= (shrinks ? excess : room);
 }
 
 KVILT_DECL bool MovePlan::is_better(ShardId shard, NodeId from, NodeId a, NodeId b) const {
@@ -116,9 +147,11 @@ KVILT_DECL void list_move(MemberTable& table, const ShardMove& move) {
     *std::find(replicas, replicas + static_cast<std::ptrdiff_t>(table.copies), move.from) = move.to;
 }
 
-KVILT_DECL void begin_moves(MemberTable& table, std::size_t moves_max) {
+KVILT_DECL void begin_moves(MemberTable& table, std::size_t moves_max, std::span<const double> sizes) {
     std::vector<bool> gives(table.members.size()), receives(table.members.size());
-    const MovePlan plan(table);
+    const MovePlan plan(table, sizes);
+    if (plan.moves().empty())
+        for (MemberTable::Member& member : table.members) member.is_resizing = false;
     for (const ShardMove& move : plan.moves()) {
         if (table.moves.size() == moves_max) break;
         if (receives[move.from.number] || gives[move.to.number]) continue;
@@ -246,7 +279,7 @@ KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table
     });
 }
 
-KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table) {
+KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bool is_weighted) {
     using Kind = MemberChange::Kind;
     const auto refuse = [](std::string why) {
         return failure(Errc::invalid_argument, "change members", std::move(why));
@@ -276,7 +309,7 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table) {
             return refuse("a ring can have at most " + std::to_string(2 * nodes_max) +
                           " nodes, including those that have left: copy() this ring into a new one");
         table.members.resize(number, {.state = MemberState::unused});
-        table.members.push_back({change.spec, MemberState::present});
+        table.members.push_back({change.spec, MemberState::present, is_weighted});
         return {};
     }
     if (number >= table.members.size() || table.members[number].state == MemberState::unused)
@@ -285,6 +318,8 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table) {
     if (change.kind == Kind::specify || change.kind == Kind::replace) {
         if (!table.is_member(change.node))
             return refuse(name + " has left the ring: remove() it if nodes() still lists it");
+        if (change.kind == Kind::specify || change.spec.capacity != member.spec.capacity)
+            member.is_resizing = is_weighted;
         member.spec = change.spec;
         return {};
     }

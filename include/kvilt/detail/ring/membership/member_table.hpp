@@ -39,6 +39,7 @@ struct MemberTable {
     struct Member {
         NodeSpec spec{};
         MemberState state = MemberState::present;
+        bool is_resizing = false; // has joined or changed its capacity, and does not have its share yet: see MovePlan
     };
 
     std::uint64_t version = 0;       // the fence epoch that began with this table; 0: there is no table
@@ -87,8 +88,9 @@ struct MemberTable {
     KVILT_DECL static std::optional<MemberTable> decode(Bytes encoded);
 
 private:
-    static constexpr std::size_t copies_max = 16; // matches replication::Quorum
-    static constexpr double capacity_max = 1e100; // sums of capacities stay finite
+    static constexpr unsigned resizing_bit = 0x80; // in the encoding of a member's state
+    static constexpr std::size_t copies_max = 16;  // matches replication::Quorum
+    static constexpr double capacity_max = 1e100;  // sums of capacities stay finite
 
     KVILT_DECL static NodeId read_node(coding::Reader& reader) noexcept;
 

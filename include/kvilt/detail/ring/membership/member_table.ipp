@@ -13,7 +13,8 @@ KVILT_DECL std::string MemberTable::encode() const {
     coding::append_varint(encoded, copies);
     coding::append_varint(encoded, members.size());
     for (const Member& member : members) {
-        coding::append(encoded, static_cast<std::uint8_t>(member.state));
+        const unsigned flags = member.is_resizing ? resizing_bit : 0;
+        coding::append(encoded, static_cast<std::uint8_t>(static_cast<unsigned>(member.state) | flags));
         coding::append(encoded, std::bit_cast<std::uint64_t>(member.spec.capacity));
         coding::append_length_prefixed(encoded, member.spec.directory);
         coding::append_length_prefixed(encoded, member.spec.rack);
@@ -45,7 +46,9 @@ KVILT_DECL std::optional<MemberTable> MemberTable::decode(Bytes encoded) {
     if (table.version == 0 || table.copies == 0 || table.copies > copies_max || count > 2 * nodes_max) return {};
     for (std::uint64_t number = 0; number < count && reader.ok(); ++number) {
         Member member;
-        const auto state = reader.fixed<std::uint8_t>();
+        const unsigned state_and_flags = reader.fixed<std::uint8_t>();
+        const unsigned state = state_and_flags & ~resizing_bit;
+        member.is_resizing = (state_and_flags & resizing_bit) != 0;
         if (state > static_cast<std::uint8_t>(MemberState::unused)) return {};
         member.state = static_cast<MemberState>(state);
         member.spec.capacity = std::bit_cast<double>(reader.fixed<std::uint64_t>());

@@ -166,16 +166,17 @@ private:
                 next = placement.by_shard(groups);
                 return {};
             }
-        return apply(change_, next);
+        return apply(change_, next, !this->coordinator().placement().shard_sizes().empty());
     }
     void list_moves(MemberTable& next) {
         if constexpr (Coordinator::has_leader) {
             const auto& placement = this->coordinator().placement();
             MemberTable groups = placement.by_group(next);
-            begin_moves(groups, (moves_max_ * groups.shards() + next.shards() - 1) / next.shards());
+            begin_moves(groups, (moves_max_ * groups.shards() + next.shards() - 1) / next.shards(),
+                        placement.unit_sizes());
             next = placement.by_shard(groups);
         } else {
-            begin_moves(next, moves_max_);
+            begin_moves(next, moves_max_, this->coordinator().placement().shard_sizes());
         }
     }
 

@@ -21,6 +21,9 @@ struct RingRecord {
     std::uint32_t copies = 0;
     std::uint32_t written = 0;                // minimum replica count of any acknowledged write
     std::vector<std::uint64_t> generations{}; // the latest known generation of each node
+    // Whether shards of unequal size may have moved. Releases before 0.16.0 would look for them on the initial nodes,
+    // so this adds a byte to the record, which they reject.
+    bool moves_weighted_shards = false;
 
     std::string encode() const {
         std::string encoded;
@@ -29,6 +32,7 @@ struct RingRecord {
         coding::append(encoded, copies);
         coding::append(encoded, written);
         for (const std::uint64_t generation : generations) coding::append(encoded, generation);
+        if (moves_weighted_shards) coding::append(encoded, std::uint8_t{1});
         return encoded;
     }
     // `nodes` is the minimum number of generations to expect. Nodes that joined later add more.
@@ -38,8 +42,10 @@ struct RingRecord {
                           .node = reader.fixed<std::uint32_t>(),
                           .copies = reader.fixed<std::uint32_t>(),
                           .written = reader.fixed<std::uint32_t>()};
-        while (reader.ok() && (record.generations.size() < nodes || !reader.rest().empty()))
+        while (reader.ok() && (record.generations.size() < nodes || reader.rest().size() > 1))
             record.generations.push_back(reader.fixed<std::uint64_t>());
+        record.moves_weighted_shards = reader.rest().size() == 1;
+        if (record.moves_weighted_shards && reader.fixed<std::uint8_t>() != 1) return std::nullopt;
         if (!reader.done() || record.copies == 0) return std::nullopt;
         return record;
     }
@@ -67,6 +73,8 @@ public:
     // The replication factor of a ring without a member table. Valid after load() of any node.
     std::size_t copies() const noexcept { return current_.copies; }
     void set_copies(std::size_t copies) noexcept { current_.copies = static_cast<std::uint32_t>(copies); }
+
+    void set_moves_weighted_shards() noexcept { current_.moves_weighted_shards = true; }
 
     // Makes room for nodes that have joined.
     void grow(std::size_t nodes) {
@@ -195,6 +203,7 @@ private:
                                "when the ring was created");
         if (copies_can_change_) current_.copies = stored->copies;
         if (stored->copies != current_.copies) return refuse_copies(directory, stored->copies, current_.copies);
+        if (stored->moves_weighted_shards) set_moves_weighted_shards();
         grow(stored->generations.size());
         stored->generations.resize(own_generations_.size());
         current_.written = std::min(current_.written, stored->written);

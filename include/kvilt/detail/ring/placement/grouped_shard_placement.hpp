@@ -36,7 +36,7 @@ public:
             group_of_.push_back(at->second);
         }
         end_ = static_cast<GroupId>(groups_.size());
-        if constexpr (SplittingMap<Map> || requires(const Map& of) { of.table(); }) split_groups();
+        if constexpr (MovableMap<Map>) split_groups();
     }
 
     // The current groups are [begin_group(), end_group()). Every group id that can ever exist is below groups_max().
@@ -115,6 +115,13 @@ public:
     }
     std::size_t shards_in_unit(ShardId unit) const noexcept {
         return unit < initial_units_ ? groups_[first_movable_ + unit].shards.size() : 1;
+    }
+    // Like shard_sizes(), for the table that by_group() returns.
+    std::vector<double> unit_sizes() const {
+        const std::vector<double> of_shards = this->shard_sizes();
+        std::vector<double> sizes(of_shards.empty() ? 0 : initial_units_);
+        for (ShardId shard = 0; shard < of_shards.size(); ++shard) sizes[unit_of(shard)] += of_shards[shard];
+        return sizes;
     }
 
     bool accepts(const MemberTable& table) const {

@@ -21,6 +21,16 @@ concept SplittingMap = requires(Map& map, std::string key, std::size_t place) {
     { map.shard_at(place) } -> std::same_as<ShardId>;
 };
 
+// A partition map whose shards differ in size by known amounts.
+template <class Map>
+concept WeightedMap = requires(const Map& map) {
+    { map.shard_sizes() } -> std::same_as<std::vector<double>>;
+};
+
+// A partition map whose shards can be divided fairly among other nodes than the initial ones.
+template <class Map>
+concept MovableMap = SplittingMap<Map> || WeightedMap<Map> || requires(const Map& map) { map.table(); };
+
 // The policy-independent part of a placement. Code that needs only this part is compiled once for all partition
 // policies.
 class PlacementBase {
@@ -184,6 +194,11 @@ public:
         if (table.version == 0)
             for (const NodeSpec& node : map_.nodes()) table.members.push_back({node, MemberState::present});
         return table;
+    }
+    // Returns the fraction of all keys in each shard, or nothing if the shards count as equal.
+    std::vector<double> shard_sizes() const {
+        if constexpr (WeightedMap<Map>) return map_.shard_sizes();
+        return {};
     }
     // Returns whether the partition policy assigned the shard to `node`, before there was a member table.
     bool was_initial_replica(ShardId shard, NodeId node) const {

@@ -213,10 +213,8 @@ public:
     }();
     // Whether shards can be split while the ring is in use.
     static constexpr bool shards_can_split = replicas_can_move && SplittingMap<typename Partition::Map>;
-    // Whether nodes can join and leave. Other partition policies have too few shards to move, or shards of unequal
-    // size.
-    static constexpr bool members_can_change =
-        shards_can_split || (replicas_can_move && requires(const typename Partition::Map& map) { map.table(); });
+    // Whether nodes can join and leave.
+    static constexpr bool members_can_change = replicas_can_move && MovableMap<typename Partition::Map>;
     // Whether the nodes keep a member table.
     static constexpr bool has_member_table = !has_leader || members_can_change;
 
