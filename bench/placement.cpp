@@ -2,6 +2,8 @@
 // the best of many rounds.
 #include <kvilt/kvilt.hpp>
 
+#include "../examples/extending/jump.hpp"
+#include "../examples/extending/rendezvous.hpp"
 #include "measuring.hpp"
 #include <algorithm>
 #include <cstdio>
@@ -69,8 +71,8 @@ int main() {
     std::printf("| --- | --- | --- | --- | --- |\n");
     measure_both<partition::Ring<128>>("Ring<128>", keys);
     measure_both<partition::Slots<>>("Slots<4096>", keys);
-    measure_both<partition::Rendezvous<>>("Rendezvous<16384>", keys);
-    measure_both<partition::Jump<>>("Jump<16384>", keys);
+    measure_both<extending::Rendezvous<>>("Rendezvous<16384>", keys);
+    measure_both<extending::Jump<>>("Jump<16384>", keys);
     measure_both<partition::RedisSlots>("RedisSlots", keys);
     measure<partition::HashMod>("HashMod", keys, {.shards = 10});
     measure<partition::HashMod>("HashMod", keys, {.shards = 1000});

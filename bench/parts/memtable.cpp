@@ -3,8 +3,8 @@
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>
-#include <kvilt/memtable/reference.hpp>
 #include <kvilt/memtable/skip_list.hpp>
+#include <kvilt/testing/reference_memtable.hpp>
 
 #include "fixture.hpp"
 #include <optional>

@@ -1,12 +1,12 @@
 // Benchmarks of the partitions: from a key to its owner, and from a shard to the order of its replicas.
 #include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/jump.hpp>
 #include <kvilt/partition/range.hpp>
 #include <kvilt/partition/redis_slots.hpp>
-#include <kvilt/partition/rendezvous.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/partition/slots.hpp>
 
+#include "../../examples/extending/jump.hpp"
+#include "../../examples/extending/rendezvous.hpp"
 #include "fixture.hpp"
 
 namespace {
@@ -75,8 +75,8 @@ void add(const std::string& name) {
 
 [[maybe_unused]] const bool registered = [] {
     add<partition::Ring<128>>("Ring<128>");
-    add<partition::Rendezvous<>>("Rendezvous");
-    add<partition::Jump<>>("Jump");
+    add<extending::Rendezvous<>>("Rendezvous");
+    add<extending::Jump<>>("Jump");
     add<partition::Slots<>>("Slots");
     add<partition::RedisSlots>("RedisSlots");
     add<partition::HashMod>("HashMod");

@@ -23,10 +23,8 @@
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/memtable/skip_list.hpp>
 #include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/jump.hpp>
 #include <kvilt/partition/range.hpp>
 #include <kvilt/partition/redis_slots.hpp>
-#include <kvilt/partition/rendezvous.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/partition/slots.hpp>

@@ -1,14 +1,15 @@
 // Smoke tests that use every unreplicated policy and preset at least once, plus a short crash simulation.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/log/with_history.hpp>
-#include <kvilt/memtable/reference.hpp>
+#include <kvilt/testing/reference_memtable.hpp>
 #if __has_include(<lz4.h>)
 #include <kvilt/table/compression_lz4.hpp>
 #endif
 #if __has_include(<zstd.h>)
 #include <kvilt/table/compression_zstd.hpp>
-#endif
 
+#include "../../examples/extending/jump.hpp"
+#include "../../examples/extending/rendezvous.hpp" #endif
 #include "../simulation/campaign.hpp"
 #include "model.hpp"
 
@@ -62,8 +63,8 @@ TEST_CASE("hash tables over a WAL with history and compressed SSTables behave li
 TEST_CASE("every hash partitioning behaves like a map") {
     using Sharded = Store<memtable::Reference, log::None, table::None, partition::ScatterGather<partition::HashMod>>;
     check_in_memory<Sharded, Scans::yes>({.partition = {.shards = 3}});
-    check_in_memory<assemble<memtable::Reference, partition::Jump<>>>({.partition = {.nodes = 3}});
-    check_in_memory<assemble<memtable::Reference, partition::Rendezvous<>>>({.partition = {.nodes = 3}});
+    check_in_memory<assemble<memtable::Reference, extending::Jump<>>>({.partition = {.nodes = 3}});
+    check_in_memory<assemble<memtable::Reference, extending::Rendezvous<>>>({.partition = {.nodes = 3}});
 }
 
 TEST_CASE("conflict::Expiring hides a value once its TTL has passed") {

@@ -1,7 +1,7 @@
 // Runs the random history on in-memory stores, where cleaning keeps the number of segments small. One store uses the
 // reference memtable.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/memtable/reference.hpp>
+#include <kvilt/testing/reference_memtable.hpp>
 
 #include "../matrix.hpp"
 #include "history.hpp"

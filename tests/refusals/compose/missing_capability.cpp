@@ -3,10 +3,10 @@
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/none.hpp>
-#include <kvilt/memtable/reference.hpp>
 #include <kvilt/partition/single.hpp>
 #include <kvilt/replication/none.hpp>
 #include <kvilt/table/none.hpp>
+#include <kvilt/testing/reference_memtable.hpp>
 using namespace kvilt;
 
 struct Merged : conflict::Overwrite {

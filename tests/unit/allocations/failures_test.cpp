@@ -1,6 +1,6 @@
 // Injects allocation failures into stores with each memtable and log policy, with and without SSTables, shards and
 // threads.
-#include <kvilt/memtable/reference.hpp>
+#include <kvilt/testing/reference_memtable.hpp>
 
 #include "../../stores.hpp"
 #include "campaign.hpp"

@@ -12,13 +12,10 @@
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>
-#include <kvilt/memtable/reference.hpp>
 #include <kvilt/memtable/skip_list.hpp>
 #include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/jump.hpp>
 #include <kvilt/partition/range.hpp>
 #include <kvilt/partition/redis_slots.hpp>
-#include <kvilt/partition/rendezvous.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/partition/single.hpp>
@@ -32,6 +29,7 @@
 #include <kvilt/table/filter_none.hpp>
 #include <kvilt/table/lsm.hpp>
 #include <kvilt/table/none.hpp>
+#include <kvilt/testing/reference_memtable.hpp>
 
 #include <doctest/doctest.h>
 
@@ -42,7 +40,9 @@
 #endif
 #if __has_include(<zstd.h>)
 #include <kvilt/table/compression_zstd.hpp>
-#endif
+
+#include "../../../examples/extending/jump.hpp"
+#include "../../../examples/extending/rendezvous.hpp" #endif
 
 using namespace kvilt;
 using compose::Facts;
@@ -106,8 +106,8 @@ const std::vector<Facts> partitions{
     facts_of<partition::Range>(),
     facts_of<partition::Ring<>>(),
     facts_of<partition::Slots<>>(),
-    facts_of<partition::Rendezvous<>>(),
-    facts_of<partition::Jump<>>(),
+    facts_of<extending::Rendezvous<>>(),
+    facts_of<extending::Jump<>>(),
     facts_of<partition::RedisSlots>(),
     facts_of<partition::ScatterGather<partition::Ring<>>>(),
 };

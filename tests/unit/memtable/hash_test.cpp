@@ -1,7 +1,7 @@
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>
-#include <kvilt/memtable/reference.hpp>
 #include <kvilt/testing/laws/memtable_threads.hpp>
+#include <kvilt/testing/reference_memtable.hpp>
 
 #include <doctest/doctest.h>
 

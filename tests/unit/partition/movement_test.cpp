@@ -1,14 +1,14 @@
 // Measures how evenly each partition policy distributes keys, and how many keys move when nodes change. The table in
 // docs/design/scaling.md comes from this test.
 #include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/jump.hpp>
 #include <kvilt/partition/redis_slots.hpp>
-#include <kvilt/partition/rendezvous.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/partition/slots.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../../examples/extending/jump.hpp"
+#include "../../../examples/extending/rendezvous.hpp"
 #include "../seed.hpp"
 #include <cmath>
 #include <cstdio>
@@ -134,9 +134,9 @@ TEST_CASE("consistent hashing policies move keys only to the new node and balanc
     minimal<partition::Slots<64>>(table, "Slots<64>", 1.4);
     minimal<partition::Slots<1024>>(table, "Slots<1024>", 1.12);
     minimal<partition::Slots<4096>>(table, "Slots<4096>", 1.1);
-    minimal<partition::Rendezvous<1024>>(table, "Rendezvous<1024>", 1.5);
-    minimal<partition::Rendezvous<16384>>(table, "Rendezvous<16384>", 1.15);
-    minimal<partition::Jump<16384>>(table, "Jump<16384>", 1.15);
+    minimal<extending::Rendezvous<1024>>(table, "Rendezvous<1024>", 1.5);
+    minimal<extending::Rendezvous<16384>>(table, "Rendezvous<16384>", 1.15);
+    minimal<extending::Jump<16384>>(table, "Jump<16384>", 1.15);
 
     const Figures runs =
         measure<partition::RedisSlots>([](int nodes) { return partition::RedisSlots::Options{.nodes = nodes}; });
@@ -258,7 +258,7 @@ TEST_CASE("nodes get keys in proportion to their capacities") {
     check(partition::Ring<128>(), "Ring<128>", 1.35);
     check(partition::Ring<512>(), "Ring<512>", 1.2);
     check(partition::Slots<>(), "Slots<4096>", 1.1);
-    check(partition::Rendezvous<>(), "Rendezvous<16384>", 1.15);
+    check(extending::Rendezvous<>(), "Rendezvous<16384>", 1.15);
     check(partition::RedisSlots(), "RedisSlots", 1.1);
     MESSAGE(table);
 }
@@ -274,7 +274,7 @@ TEST_CASE("draining a node moves only its own keys") {
         CHECK(movement(before, after, 3).between_others == 0);
     };
     check(partition::Ring<>());
-    check(partition::Rendezvous<>());
+    check(extending::Rendezvous<>());
 }
 
 TEST_CASE("replicas are distributed as evenly as owners") {
@@ -297,8 +297,8 @@ TEST_CASE("replicas are distributed as evenly as owners") {
     };
     check(partition::Ring<128>(), "Ring<128>", 1.3);
     check(partition::Slots<>(), "Slots<4096>", 1.15);
-    check(partition::Rendezvous<>(), "Rendezvous<16384>", 1.15);
-    check(partition::Jump<>(), "Jump<16384>", 1.15);
+    check(extending::Rendezvous<>(), "Rendezvous<16384>", 1.15);
+    check(extending::Jump<>(), "Jump<16384>", 1.15);
     check(partition::RedisSlots(), "RedisSlots", 1.1);
     MESSAGE(table);
 }

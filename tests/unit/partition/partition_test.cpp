@@ -1,8 +1,6 @@
 #include <kvilt/partition/hash_mod.hpp>
-#include <kvilt/partition/jump.hpp>
 #include <kvilt/partition/range.hpp>
 #include <kvilt/partition/redis_slots.hpp>
-#include <kvilt/partition/rendezvous.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/partition/scatter_gather.hpp>
 #include <kvilt/partition/single.hpp>
@@ -11,6 +9,8 @@
 
 #include <doctest/doctest.h>
 
+#include "../../../examples/extending/jump.hpp"
+#include "../../../examples/extending/rendezvous.hpp"
 #include "../seed.hpp"
 #include <limits>
 
@@ -167,9 +167,9 @@ TEST_CASE("all partitions satisfy the laws") {
     keeps_laws_on_nodes<partition::Ring<1>>();
     keeps_laws_on_nodes<partition::Slots<>>();
     keeps_laws_on_nodes<partition::Slots<11>>();
-    keeps_laws_on_nodes<partition::Rendezvous<>>();
-    keeps_laws_on_nodes<partition::Rendezvous<64>>();
-    keeps_laws_on_nodes<partition::Jump<>>(1);
+    keeps_laws_on_nodes<extending::Rendezvous<>>();
+    keeps_laws_on_nodes<extending::Rendezvous<64>>();
+    keeps_laws_on_nodes<extending::Jump<>>(1);
     keeps_laws_on_nodes<partition::RedisSlots>();
     keeps_laws_on_nodes<partition::ScatterGather<partition::Ring<>>>();
 }
@@ -254,8 +254,10 @@ TEST_CASE("a list of nodes is part of the layout unless it is the default") {
     CHECK(partition::Ring<>::Map({}).layout() == "ring/128/nodes/3");
     CHECK(partition::Slots<>::Map({.nodes = {{.capacity = 0.1}, {.rack = "r/1"}, {.capacity = 2, .site = "s"}}})
               .layout() == "slots/4096/nodes/3:0.1,1@r%2F1,2@@s");
-    CHECK(partition::Rendezvous<>::Map({.nodes = {{.directory = "a"}}}).layout() == "rendezvous/16384/nodes/1");
-    CHECK(partition::Jump<32>::Map({.nodes = 2}).layout() == "jump/32/nodes/2");
+    CHECK(extending::Rendezvous<>::Map({.nodes = {{.directory = "a"}}}).layout() == "rendezvous/16384/nodes/1");
+    CHECK(extending::Jump<32>::Map({.nodes = 2}).layout() == "jump/32/nodes/2");
+    CHECK(extending::Jump<>::format == "jump"); // as in the stores of earlier releases
+    CHECK(extending::Rendezvous<>::format == "rendezvous");
     CHECK(partition::ScatterGather<partition::RedisSlots>::Map({}).layout() == "redis_slots/nodes/3");
 }
 
@@ -291,9 +293,9 @@ TEST_CASE("the nodes of a key are part of the format") {
     CHECK(places(partition::HashMod::Map({.shards = 8, .nodes = weighted})) == "234 234 401 340 123 401 401 123 ");
     CHECK(places(partition::Ring<>::Map({.nodes = weighted})) == "123 243 234 310 013 432 134 234 ");
     CHECK(places(partition::Slots<>::Map({.nodes = weighted})) == "123 324 241 132 214 421 123 142 ");
-    CHECK(places(partition::Rendezvous<>::Map({.nodes = 5})) == "014 213 403 104 230 410 320 120 ");
-    CHECK(places(partition::Rendezvous<>::Map({.nodes = weighted})) == "102 213 420 214 231 421 321 213 ");
-    CHECK(places(partition::Jump<>::Map({.nodes = 5})) == "402 023 341 130 124 423 243 021 ");
+    CHECK(places(extending::Rendezvous<>::Map({.nodes = 5})) == "014 213 403 104 230 410 320 120 ");
+    CHECK(places(extending::Rendezvous<>::Map({.nodes = weighted})) == "102 213 420 214 231 421 321 213 ");
+    CHECK(places(extending::Jump<>::Map({.nodes = 5})) == "402 023 341 130 124 423 243 021 ");
     CHECK(places(partition::RedisSlots::Map({.nodes = weighted})) == "012 401 123 234 012 340 234 234 ");
 }
 
@@ -381,13 +383,13 @@ TEST_CASE("invalid nodes are rejected and the error suggests a fix") {
           "partition::Range: invalid option: two nodes share the directory d: give each node its own");
     CHECK(refusal<partition::RedisSlots>({.nodes = {{.rack = std::string(256, 'r')}}}).ends_with("shorten it"));
     CHECK(refusal<partition::Slots<4>>({.nodes = 5}).find("5 nodes share 4 slots: give") != std::string::npos);
-    CHECK(refusal<partition::Rendezvous<4>>({.nodes = 4}) == "");
+    CHECK(refusal<extending::Rendezvous<4>>({.nodes = 4}) == "");
     CHECK(refusal<Ring<>>({.nodes = {{.capacity = 1e6}}}).find("yield 1 to 4194304: scale") != std::string::npos);
     CHECK(refusal<Ring<>>({.nodes = {{.capacity = 0.001}}}).find("yield 0 points") != std::string::npos);
-    CHECK(refusal<partition::Jump<>>({.nodes = {{}, {.capacity = 2}}})
+    CHECK(refusal<extending::Jump<>>({.nodes = {{}, {.capacity = 2}}})
               .ends_with("partition::Ring, Slots or "
                          "Rendezvous"));
-    CHECK(refusal<partition::Jump<>>({.nodes = {{.capacity = 2}, {.capacity = 2}}}) == "");
+    CHECK(refusal<extending::Jump<>>({.nodes = {{.capacity = 2}, {.capacity = 2}}}) == "");
 }
 
 TEST_CASE("a list with fewer nodes than replicas is rejected if the number of replicas is known") {

@@ -29,15 +29,4 @@ inline Result<void> check_slots(const char* policy, const NodeList& nodes, std::
                        " slots: give the policy more slots, ideally a few hundred per node");
 }
 
-// A compact table of owner(slot) for each slot.
-template <class Owner>
-std::vector<std::uint16_t> owners_of_slots(std::size_t slots, Owner owner) {
-    static_assert(nodes_max <= 0xffff);
-    std::vector<std::uint16_t> owners;
-    owners.reserve(slots);
-    for (std::size_t slot = 0; slot < slots; ++slot)
-        owners.push_back(static_cast<std::uint16_t>(owner(static_cast<ShardId>(slot)).number));
-    return owners;
-}
-
 } // namespace kvilt::partition::detail

@@ -1,14 +1,14 @@
 // Jump consistent hashing, for nodes of equal capacity.
-// See docs/policies/partition.md.
+// A complete custom partition policy. It opens the stores that releases before 0.16.0 wrote with their built-in
+// policy of this name, so it shares the library's code for racks and for the layout text.
 #pragma once
-
-#include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/partition/fixed_slots.hpp>
 
-namespace kvilt::partition {
+namespace extending {
 
-namespace detail {
+using namespace kvilt;
+namespace placement = kvilt::partition::detail;
 
 // Maps a hash to a number less than `count`. When `count` grows by one, a fraction 1 / (count + 1) of all hashes moves
 // to the new number.
@@ -23,8 +23,6 @@ inline std::uint32_t jump(std::uint64_t hash, std::uint32_t count) noexcept {
     }
     return static_cast<std::uint32_t>(last);
 }
-
-} // namespace detail
 
 /// Assigns a fixed number of hash slots to nodes with jump consistent hashing.
 ///
@@ -48,7 +46,7 @@ struct Jump {
     /// This policy fills the partition slot.
     static constexpr Slot slot = Slot::partition;
     /// The name of this policy in diagnostics.
-    static constexpr std::string_view name = "partition::Jump";
+    static constexpr std::string_view name = "extending::Jump";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "jump";
     /// Keys are spread over several shards, with no order between shards.
@@ -59,10 +57,10 @@ struct Jump {
     /// Checks the options.
     /// @retval Errc::invalid_option The node list is invalid, has more nodes than slots, or has unequal capacities.
     static Result<void> validate(const Options& options) {
-        KVILT_TRY(detail::check_slots("partition::Jump", options.nodes, Q));
+        KVILT_TRY(placement::check_slots("extending::Jump", options.nodes, Q));
         for (const NodeSpec& node : options.nodes)
             if (node.capacity != (*options.nodes.begin()).capacity)
-                return failure(Errc::invalid_option, "partition::Jump",
+                return failure(Errc::invalid_option, "extending::Jump",
                                "the nodes have different capacities, which this policy does not support: give every "
                                "node the same capacity, or choose partition::Ring, Slots or Rendezvous");
         return {};
@@ -77,22 +75,23 @@ struct Jump {
         /// Builds the placement for `replication_factor` replicas of each key. The options must be valid.
         explicit Map(const Options& options, std::size_t replication_factor = 1)
             : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
-              jumps_(4 * replication_factor + 8),
-              owners_(detail::owners_of_slots(Q, [this](ShardId at) { return jump(at, 0); })) {}
+              jumps_(4 * replication_factor + 8) {
+            for (ShardId at = 0; at < Q; ++at) owners_.push_back(jump(at, 0));
+        }
 
         /// Returns the slot of `key`, which is its hash modulo `Q`.
-        ShardId shard_of(Bytes key) const noexcept { return detail::slot_of<Q>(key); }
+        ShardId shard_of(Bytes key) const noexcept { return placement::slot_of<Q>(key); }
         /// Returns `Q`, because each slot is a shard.
         std::size_t shards() const noexcept { return Q; }
         /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
         /// Returns the node that holds the first replica of `shard`.
-        NodeId owner(ShardId shard) const noexcept { return NodeId{owners_[shard]}; }
+        NodeId owner(ShardId shard) const noexcept { return owners_[shard]; }
 
         /// Fills `order` with the nodes chosen by successive jumps and then the remaining nodes, adjusted to span sites
         /// and racks. There are enough jumps to find all replicas in nearly every case.
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
-            detail::DistinctNodes seen(topology_.count(), order);
+            placement::DistinctNodes seen(topology_.count(), order);
             for (std::uint64_t n = 0; n < jumps_ && !seen.all(); ++n) seen.add(jump(shard, n));
             seen.add_rest(order.back());
             topology_.spread_over_racks(order);
@@ -101,19 +100,17 @@ struct Jump {
         /// Always returns 1, because this map never reassigns a shard.
         PlacementVersion placement_version() const noexcept { return 1; }
         /// Returns the number of slots and the node list as text, which the store compares on every open.
-        std::string layout() const { return "jump/" + std::to_string(Q) + "/" + detail::text_of(topology_.nodes()); }
+        std::string layout() const { return "jump/" + std::to_string(Q) + "/" + placement::text_of(topology_.nodes()); }
 
     private:
         NodeId jump(ShardId shard, std::uint64_t n) const noexcept {
-            return NodeId{detail::jump(mix(mix(shard), n), static_cast<std::uint32_t>(topology_.count()))};
+            return NodeId{extending::jump(mix(mix(shard), n), static_cast<std::uint32_t>(topology_.count()))};
         }
 
-        detail::Topology topology_;
+        placement::Topology topology_;
         std::uint64_t jumps_;
-        std::vector<std::uint16_t> owners_;
+        std::vector<NodeId> owners_{};
     };
 };
 
-} // namespace kvilt::partition
-
-#include <kvilt/detail/core/restore_macros.def>
+} // namespace extending

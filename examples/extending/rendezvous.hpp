@@ -1,8 +1,7 @@
 // Rendezvous (highest random weight) hashing.
-// See docs/policies/partition.md.
+// A complete custom partition policy. It opens the stores that releases before 0.16.0 wrote with their built-in
+// policy of this name, so it shares the library's code for racks and for the layout text.
 #pragma once
-
-#include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/partition/fixed_slots.hpp>
@@ -10,9 +9,10 @@
 #include <bit>
 #include <utility>
 
-namespace kvilt::partition {
+namespace extending {
 
-namespace detail {
+using namespace kvilt;
+namespace placement = kvilt::partition::detail;
 
 // Returns -log2(u) in units of 2^-32, where u = (x | 1) / 2^64. Integer arithmetic makes the result identical on every
 // machine.
@@ -82,8 +82,6 @@ private:
     bool weighted_ = false;
 };
 
-} // namespace detail
-
 /// Assigns a fixed number of hash slots to nodes with weighted rendezvous hashing: every node gets a pseudorandom score
 /// for each slot, and the highest score wins.
 ///
@@ -107,7 +105,7 @@ struct Rendezvous {
     /// This policy fills the partition slot.
     static constexpr Slot slot = Slot::partition;
     /// The name of this policy in diagnostics.
-    static constexpr std::string_view name = "partition::Rendezvous";
+    static constexpr std::string_view name = "extending::Rendezvous";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "rendezvous";
     /// Keys are spread over several shards, with no order between shards.
@@ -118,7 +116,7 @@ struct Rendezvous {
     /// Checks the options.
     /// @retval Errc::invalid_option The node list is invalid, or has more nodes than slots.
     static Result<void> validate(const Options& options) {
-        return detail::check_slots("partition::Rendezvous", options.nodes, Q);
+        return placement::check_slots("extending::Rendezvous", options.nodes, Q);
     }
 
     /// A precomputed table of slot owners.
@@ -130,17 +128,18 @@ struct Rendezvous {
         /// Builds the placement for `replication_factor` replicas of each key. The options must be valid.
         explicit Map(const Options& options, std::size_t replication_factor = 1)
             : topology_(options.nodes, std::max<std::size_t>(replication_factor, 3), replication_factor),
-              scores_(topology_.nodes()),
-              owners_(detail::owners_of_slots(Q, [this](ShardId at) { return scores_.best(at); })) {}
+              scores_(topology_.nodes()) {
+            for (ShardId at = 0; at < Q; ++at) owners_.push_back(scores_.best(at));
+        }
 
         /// Returns the slot of `key`, which is its hash modulo `Q`.
-        ShardId shard_of(Bytes key) const noexcept { return detail::slot_of<Q>(key); }
+        ShardId shard_of(Bytes key) const noexcept { return placement::slot_of<Q>(key); }
         /// Returns `Q`, because each slot is a shard.
         std::size_t shards() const noexcept { return Q; }
         /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
         /// Returns the node that holds the first replica of `shard`.
-        NodeId owner(ShardId shard) const noexcept { return NodeId{owners_[shard]}; }
+        NodeId owner(ShardId shard) const noexcept { return owners_[shard]; }
 
         /// Fills `order` with all nodes by descending score, adjusted to span sites and racks. Each call computes and
         /// sorts the scores again.
@@ -153,16 +152,14 @@ struct Rendezvous {
         PlacementVersion placement_version() const noexcept { return 1; }
         /// Returns the number of slots and the node list as text, which the store compares on every open.
         std::string layout() const {
-            return "rendezvous/" + std::to_string(Q) + "/" + detail::text_of(topology_.nodes());
+            return "rendezvous/" + std::to_string(Q) + "/" + placement::text_of(topology_.nodes());
         }
 
     private:
-        detail::Topology topology_;
-        detail::RendezvousScores scores_;
-        std::vector<std::uint16_t> owners_;
+        placement::Topology topology_;
+        RendezvousScores scores_;
+        std::vector<NodeId> owners_{};
     };
 };
 
-} // namespace kvilt::partition
-
-#include <kvilt/detail/core/restore_macros.def>
+} // namespace extending
