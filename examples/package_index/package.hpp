@@ -39,8 +39,8 @@ Dump read_dump(const std::string& source);
 // Step 4: loads the packages into stores with different policies and compares their speed.
 void compare_compositions(const Dump& dump);
 
-// Step 5: loads the packages into a three-node ring, grows it to five nodes, replaces a node, rebalances the load and
-// slows down a disk.
+// Step 5: loads the packages into a three-node ring, grows it to five nodes, replaces a node and merges siblings.
+// On a second ring, it rebalances the load and slows down a disk.
 void use_replicas(const Dump& dump);
 
 class Stopwatch {

@@ -1,5 +1,6 @@
-// Step 5 of the demo: grows a ring with three replicas per package and replaces a failed node, while another thread
-// keeps writing. It then spreads the load of a hot key prefix across the nodes, and slows down one node's disk.
+// Step 5 of the demo: grows a ring with consistent hashing and replaces a failed node, while another thread keeps
+// writing, and merges two concurrent writes. On a ring that keeps its keys in order, it then spreads the load of a hot
+// key prefix across the nodes, and slows down one node's disk.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/rebalancer.hpp>
 
@@ -15,13 +16,15 @@
 
 using namespace kvilt;
 
-using Ring = kvilt::Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Range,
-                          replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
+using HashRing = kvilt::Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Ring<>,
+                              replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
+using OrderedRing = kvilt::Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>,
+                                 partition::Range, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
 namespace {
 
 // Prints one bar per node, showing the fraction of `requests` for which the node holds a replica.
-void print_load(const char* event, Ring& ring, const std::vector<std::string>& requests) {
+void print_load(const char* event, auto& ring, const std::vector<std::string>& requests) {
     std::map<std::uint32_t, std::size_t> load;
     for (const std::string& package : requests)
         for (const NodeId node : ring.cluster().owners(package)) ++load[node.number];
@@ -32,7 +35,7 @@ void print_load(const char* event, Ring& ring, const std::vector<std::string>& r
 }
 
 // Sends nine out of ten requests to a single key prefix, and lets the rebalancer spread that load.
-void ask_for_a_prefix(Ring& ring, std::vector<std::string> packages) {
+void ask_for_a_prefix(OrderedRing& ring, std::vector<std::string> packages) {
     const auto is_hot = [](const std::string& package) { return package.starts_with("python3-"); };
     const auto end = std::partition(packages.begin(), packages.end(), is_hot);
     const auto hot = static_cast<std::size_t>(end - packages.begin());
@@ -43,7 +46,7 @@ void ask_for_a_prefix(Ring& ring, std::vector<std::string> packages) {
 
     std::cout << "       Most requests now go to python3-*; each # stands for one eighth of the requests:\n";
     print_load("one hot prefix", ring, requests);
-    Rebalancer<Ring> rebalancer(ring);
+    Rebalancer<OrderedRing> rebalancer(ring);
     RebalancingReport report;
     for (int minute = 0; minute < 6; ++minute) {
         for (const std::string& package : requests) ring.get(package).value();
@@ -56,7 +59,7 @@ void ask_for_a_prefix(Ring& ring, std::vector<std::string> packages) {
 
 // Makes synced puts for half a second, or longer until the other nodes agree that `node` is `expected`, and prints
 // their latency. Returns whether the nodes agreed.
-bool write_until(Ring& ring, NodeId node, Liveness expected, const char* event) {
+bool write_until(OrderedRing& ring, NodeId node, Liveness expected, const char* event) {
     std::vector<double> ms;
     NodeStatus status;
     const Stopwatch phase;
@@ -74,7 +77,7 @@ bool write_until(Ring& ring, NodeId node, Liveness expected, const char* event) 
     return status.liveness == expected;
 }
 
-void slow_down_a_disk(Ring& ring) {
+void slow_down_a_disk(OrderedRing& ring) {
     const NodeId node = ring.cluster().owners("downloads").front();
     std::cout << "       Synced puts while the disk of node " << node.number << " takes a second for each sync:\n";
     write_until(ring, node, Liveness::alive, "healthy");
@@ -85,25 +88,12 @@ void slow_down_a_disk(Ring& ring) {
     expect(suspected && returned, "no put failed, and the node returned by itself");
 }
 
-} // namespace
-
-void use_replicas(const Dump& dump) {
-    std::cout << "\n5. Grow a live ring that keeps three replicas of each package\n"
-              << "       One bar per node; each # stands for one eighth of the packages:\n";
-    Ring ring = Ring::open("stores/ring", {.partition = {.nodes = 3}}).value();
-    std::vector<std::string> packages;
-    for (const Entry& entry : dump.entries) {
-        ring.put(entry.package.name, "not described yet").value();
-        packages.push_back(entry.package.name);
-    }
-    // Split the single initial shard into about 40, so that they can be spread across nodes.
-    Rebalancer<Ring>(ring, {.bytes_per_shard = 2 * packages.size()}).step().value();
-    print_load("three nodes", ring, packages);
-
-    std::jthread writer([&](const std::stop_token& stop) {
+void grow_under_writes(HashRing& ring, const Dump& dump, const std::vector<std::string>& packages) {
+    const std::jthread writer([&](const std::stop_token& stop) {
         for (std::size_t n = 0; !stop.stop_requested() || n < dump.entries.size(); ++n) {
             const Package& package = dump.entries[n % dump.entries.size()].package;
-            ring.put(package.name, package.description).value();
+            const auto seen = ring.fetch(package.name).value();
+            ring.put(package.name, package.description, {.context = seen.context}).value();
         }
     });
     const auto see = [&](const MoveReport& report) {
@@ -117,15 +107,60 @@ void use_replicas(const Dump& dump) {
     std::filesystem::remove_all("stores/ring/node-1");
     ring.cluster().replace(NodeId{1}, {.directory = "stores/new disk"}).value();
     std::cout << "       Node 1 lost its disk and was rebuilt on a new one\n";
-    writer.request_stop();
-    writer.join();
+}
+
+// Two clients write the same key through different nodes, and neither has seen the other's value.
+void merge_concurrent_writes(HashRing& ring) {
+    const std::string key = "tags of vim";
+    ring.via(NodeId{0}).put(key, "editor").value();
+    ring.via(NodeId{2}).put(key, "terminal").value();
+    std::cout << "       Two concurrent writes to \"" << key << "\" become siblings:";
+    const auto found = ring.fetch(key).value();
+    for (const std::string& sibling : found.values) std::cout << ' ' << std::quoted(sibling);
+
+    const auto unite = [](std::vector<std::string> siblings) {
+        std::sort(siblings.begin(), siblings.end());
+        std::string tags;
+        for (const std::string& sibling : siblings) tags.append(tags.empty() ? "" : ", ").append(sibling);
+        return tags;
+    };
+    ring.update(key, unite, [](std::string&) {}).value();
+    const std::string merged = ring.get(key).value().value();
+    std::cout << "\n       update() merges them into " << std::quoted(merged) << '\n';
+    expect(merged == "editor, terminal", "both concurrent writes were kept");
+}
+
+void use_ordered_ring(const std::vector<std::string>& packages) {
+    std::cout << "       A second ring keeps the packages in key order.\n";
+    OrderedRing ring = OrderedRing::open("stores/ordered ring", {.partition = {.nodes = 5}}).value();
+    for (const std::string& package : packages) ring.put(package, "not described yet").value();
+    // Split the single initial shard into about 40, so that they can be spread across nodes.
+    Rebalancer<OrderedRing>(ring, {.bytes_per_shard = 2 * packages.size()}).step().value();
     ask_for_a_prefix(ring, packages);
     slow_down_a_disk(ring);
+}
+
+} // namespace
+
+void use_replicas(const Dump& dump) {
+    std::cout << "\n5. Grow a live ring that keeps three replicas of each package\n"
+              << "       Consistent hashing, one bar per node; each # stands for one eighth of the packages:\n";
+    HashRing ring = HashRing::open("stores/ring", {.partition = {.nodes = 3}}).value();
+    std::vector<std::string> packages;
+    for (const Entry& entry : dump.entries) {
+        ring.put(entry.package.name, "not described yet").value();
+        packages.push_back(entry.package.name);
+    }
+    print_load("three nodes", ring, packages);
+    grow_under_writes(ring, dump, packages);
 
     std::size_t equal = 0;
     for (const auto& [package, dependencies] : dump.entries)
         equal += ring.get(package.name).value() == package.description;
     expect(equal == dump.entries.size(), "no write was lost while the ring was changing");
+    merge_concurrent_writes(ring);
     ring.cluster().repair().value();
     expect(ring.cluster().differences().value() == 0, "all replicas match");
+    ring.close().value();
+    use_ordered_ring(packages);
 }
