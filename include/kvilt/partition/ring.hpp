@@ -56,7 +56,7 @@ private:
 ///
 /// In a replicated store, nodes can join, leave and change their capacity, which only moves keys to or from that node.
 /// The points are fixed when the store is created. A new node takes over existing points, whose arcs add up to at most
-/// its fair share. For a good balance, create the ring with at least four points per node that it will ever have.
+/// its fair share. For a good balance, create the ring with about ten points per node that it will ever have.
 ///
 /// Sources: Karger et al., "Consistent Hashing and Random Trees", 1997; DeCandia et al., "Dynamo: Amazon's Highly
 /// Available Key-value Store", 2007.

@@ -1,7 +1,7 @@
 // Checks that nodes join and leave rings with consistent hashing, whose shards differ in size.
 #include "../../../rings.hpp"
 #include "../../seed.hpp"
-#include "../ring.hpp"
+#include "../isolation/slow_world.hpp"
 
 namespace consistent_hashing {
 
@@ -96,7 +96,7 @@ public:
 
     void resize(std::size_t nodes) {
         const auto progress = [this](const MoveReport&) { write(5); };
-        for (std::uint64_t calls = 32; store_->cluster().nodes().size() != nodes; calls *= 2) {
+        for (std::uint64_t calls = 128; store_->cluster().nodes().size() != nodes; calls *= 2) {
             world_->on_call([this, left = 1 + mix(seed(), ++attempts_) % calls](const Call& call) mutable {
                 if (!call.done && left != 0 && --left == 0) killed_ = world_->kill();
             });
@@ -158,6 +158,25 @@ TEST_CASE_TEMPLATE("a hash ring replaces and removes nodes, and reopens with its
     auto store = S::open("ring", options, world.environment()).value();
     for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
     for (int n = 0; n < 400; ++n) REQUIRE(store.get(key(n)).value() == value(n));
+}
+
+TEST_CASE("a join gives up on a hung disk, and can be repeated") {
+    SlowWorld world;
+    auto options = synced<ReadmeRing>();
+    std::uint32_t hung = 1;
+    SUBCASE("of a member") {}
+    SUBCASE("of the new node") {
+        hung = 4;
+        options.replication.slow_disks.disk_timeout = 1s;
+    }
+    auto store = world.open<ReadmeRing>(options);
+    for (int n = 0; n < 20; ++n) store.put(key(n), value(n)).value();
+    world.hang_even_writes(hung);
+    CHECK_FALSE(store.cluster().join().has_value());
+    for (int n = 20; n < 40; ++n) store.put(key(n), value(n)).value();
+    world.heal();
+    CHECK(eventually([&] { return store.cluster().join().has_value(); }));
+    for (int n = 0; n < 40; ++n) REQUIRE(store.get(key(n)).value() == value(n));
 }
 
 } // namespace consistent_hashing

@@ -154,8 +154,9 @@ private:
 
     struct Lock {
         explicit Lock(Cluster<Ring>& cluster)
-            : maintenance(cluster.upkeep().members_mutex), others(cluster.operator_mutex()),
-              reserve(cluster.opener().use_reserve()) {}
+            : impatience(cluster.nodes().supervisor()), maintenance(cluster.upkeep().members_mutex),
+              others(cluster.operator_mutex()), reserve(cluster.opener().use_reserve()) {}
+        Supervisor::Impatience impatience; // clients wait for a change, so it must not wait long for a hung disk
         std::lock_guard<typename Ring::Threads::Mutex> maintenance, others;
         engine::ReserveAccess reserve;
     };
