@@ -244,7 +244,7 @@ TEST_CASE("a rebuild does not copy a value that was damaged after its node had r
     store.cluster().stop(NodeId{1}).value();
     lose_disk(world, "ring/node-1");
     store.cluster().rebuild(NodeId{1}).value();
-    CHECK(store.cluster().scrub().value() == 1);
+    CHECK(store.cluster().scrub().value() == 0); // the rebuild has repaired its source
     for (std::uint32_t node = 0; node < 3; ++node)
         for (const std::string& name : std::vector(world.files().list("ring/node-" + std::to_string(node)).value()))
             CHECK_FALSE(world.contents("ring/node-" + std::to_string(node) + "/" + name).value().contains("Value-"));

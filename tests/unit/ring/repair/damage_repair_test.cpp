@@ -100,7 +100,8 @@ TEST_CASE_TEMPLATE("a ring heals damage that keeps two nodes from opening", Stor
     ring.check_healed();
 }
 
-TEST_CASE_TEMPLATE("a key without an intact copy stays unreadable, and no node is deleted", Store, Careful, Versioned) {
+TEST_CASE_TEMPLATE("a key without an intact copy stays unreadable, and no node is deleted", Store, Careful,
+                   presets::DynamoDb) {
     DamagedRing<Store> ring;
     for (int node = 0; node < 3; ++node) ring.damage_value(node, 100);
     ring.open();
@@ -114,6 +115,21 @@ TEST_CASE_TEMPLATE("a key without an intact copy stays unreadable, and no node i
     ring.store->cluster().rebuild({NodeId{0}, NodeId{1}, NodeId{2}}).value();
     CHECK(ring.store->get(key(100)).value() == std::nullopt);
     CHECK(ring.store->get(key(10)).value() == ring.current(10));
+}
+
+TEST_CASE("a replica that has missed a write does not replace its damaged copies, even after a restart") {
+    DamagedRing<Careful> ring;
+    ring.store.emplace(
+        Careful::open("ring", {.replication = {.hint_bytes_max = 0}}, ring.world->environment()).value());
+    ring.store->cluster().stop(NodeId{2}).value();
+    for (int n = 0; n < keys; ++n) ring.put(n, ring.current(keys + n));
+    ring.flush();
+    ring.close();
+    for (const int node : {0, 1}) ring.damage_value(node, keys + 100);
+    ring.open();
+    ring.maintain();
+    CHECK(ring.problems().contains("no intact replica that is known to be current"));
+    CHECK(!ring.store->get(key(100)).has_value());
 }
 
 TEST_CASE("a power loss during a repair loses nothing") {

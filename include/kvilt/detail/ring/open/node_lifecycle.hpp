@@ -125,7 +125,8 @@ public:
             const auto disk = slot != nullptr ? slot->isolated()->current_run().disk : nullptr;
             if (disk == nullptr) {
                 // A restart on a disk that is still slow would hold the operator's lock for many calls.
-                if (const NodeRecord record = slot != nullptr ? slot->record() : NodeRecord(); record.stalled)
+                if (const NodeRecord record = slot != nullptr ? slot->record() : NodeRecord();
+                    record.stalled || (record.down_reason && *record.down_reason == Errc::io))
                     nodes_.disks().fence(record.directory);
                 return impatience;
             }

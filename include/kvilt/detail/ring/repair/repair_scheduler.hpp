@@ -85,10 +85,10 @@ public:
 
     // Call once the nodes have started.
     void doubt_unsettled_nodes() {
-        tracks_unsettled_ = cluster_.nodes().supervisor() != nullptr;
+        tracks_unsettled_ = P::on_disk;
         (void)cluster_.nodes().each([&](NodeId, Node& member) -> Result<void> {
             KVILT_TRY_ASSIGN(numbers, member.metadata().read_text("unsettled"));
-            if (!numbers.empty()) tracks_unsettled_ = had_unsettled_ = true;
+            if (!numbers.empty()) had_unsettled_ = true;
             for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(numbers))
                 if (cluster_.known(NodeId{number}))
                     cluster_.node_slot(NodeId{number}).change_record([](NodeRecord& record) { ++record.doubts; });
@@ -494,10 +494,10 @@ private:
             if (!result && record.attempts == 0) record.failing_since_us = now_us();
             record.attempts = result ? 0 : record.attempts + 1;
             record.why_not_mended = result ? std::optional<Error>() : result.error();
-            const bool is_lasting = !result && result.error() == Errc::corruption;
+            std::uint64_t doublings_max = record.damage && *record.damage == Errc::corruption ? 5 : 1;
+            if (!result && result.error() == Errc::corruption) doublings_max = 10;
             const std::uint64_t wait_us =
-                (second_us / 2 << std::min<std::uint64_t>(record.attempts, is_lasting ? 10 : 1)) +
-                2 * (now_us() - task_began_us_);
+                (second_us / 2 << std::min(record.attempts, doublings_max)) + 2 * (now_us() - task_began_us_);
             record.next_attempt_us = result ? 0 : now_us() + std::min(wait_us, 300 * second_us);
         });
     }
