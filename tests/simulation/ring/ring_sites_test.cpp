@@ -2,7 +2,7 @@
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 
-#include "ring_campaign.hpp"
+#include "ring_disk_errors.hpp"
 
 using namespace kvilt;
 
@@ -57,6 +57,17 @@ TEST_CASE("each site keeps its guarantees while partitioned and replicas converg
 TEST_CASE("a site that loses all its disks is rebuilt while the other site keeps its guarantees") {
     const auto tally = ring::expect_no_violation<Ring>({.make = lost, .promise = ring::regular, .seeds = 100});
     CHECK(tally.rebuilds >= 3 * tally.runs);
+}
+
+TEST_CASE("disk errors: two sites") {
+    const auto storm = [](std::uint64_t seed) { return disk_errors::added_to(cut_off(seed)); };
+    const auto alone = [](std::uint64_t seed) {
+        Options options = disk_errors::alone_among<Ring>(seed, 7);
+        options.setting.partition = cut_off(seed).setting.partition;
+        options.clients.every_site_percent = 20;
+        return options;
+    };
+    disk_errors::expect_no_violation<Ring, ring::regular>(storm, alone);
 }
 
 TEST_CASE("planted bug: one site answers for all sites") {

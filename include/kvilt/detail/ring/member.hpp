@@ -119,6 +119,12 @@ public:
     std::uint64_t corruption_errors() const noexcept { return request_handler_.corruption_errors(); }
     std::uint64_t failed_writes() const noexcept { return request_handler_.failed_writes(); }
     bool can_write() const noexcept { return request_handler_.can_write(); }
+    // Returns the term in which this node leads the shard's group, or 0.
+    std::uint64_t leading_term(ShardId shard)
+        requires(Ring::has_leader)
+    {
+        return request_handler_.leading_term(shard);
+    }
 
     typename Ring::Repair repair_with(NodeId peer, bool compares_only = false) {
         return {coordinator_, replica_store_, comparer_, peer, compares_only};

@@ -14,13 +14,13 @@
 /// @cond
 namespace kvilt::sim {
 
-// By default, the detector is perfect: exactly the nodes that are down are dead, and those for which `is_slow` returns
-// true are suspect. After use(), it defers to another detector. While marked as mistaken, it answers at random. Not
-// thread-safe.
+// By default, the detector is perfect: exactly the nodes that are down are dead, and those for which `is_suspect`
+// returns true are suspect. After use(), it defers to another detector. While marked as mistaken, it answers at random.
+// Not thread-safe.
 class SimulatedFailureDetector final : public cluster::FailureDetector {
 public:
-    SimulatedFailureDetector(const Network& links, std::function<bool(NodeId)> is_slow, std::uint64_t seed)
-        : links_(links), is_slow_(std::move(is_slow)), random_(seed) {}
+    SimulatedFailureDetector(const Network& links, std::function<bool(NodeId)> is_suspect, std::uint64_t seed)
+        : links_(links), is_suspect_(std::move(is_suspect)), random_(seed) {}
 
     // `other` must stay alive until stop_faults() is called.
     void use(const cluster::FailureDetector& other) noexcept { other_ = &other; }
@@ -36,12 +36,12 @@ public:
         if (mistaken_) return answers[random_.below(std::size(answers))];
         if (other_ != nullptr) return other_->liveness(node);
         if (links_.down(node)) return Liveness::dead;
-        return is_slow_(node) ? Liveness::suspect : Liveness::alive;
+        return is_suspect_(node) ? Liveness::suspect : Liveness::alive;
     }
 
 private:
     const Network& links_;
-    std::function<bool(NodeId)> is_slow_;
+    std::function<bool(NodeId)> is_suspect_;
     mutable DeterministicRandom random_;
     const cluster::FailureDetector* other_ = nullptr;
     bool mistaken_ = false;

@@ -34,6 +34,10 @@ struct Fault {
         wrong_detector, ///< Makes the failure detector of `node` give random answers.
         slow_disk,      ///< Makes each sync of `node` take `amount` microseconds on average.
         hung_disk,      ///< Keeps the syncs of `node` from completing. The node still gossips and reads from memory.
+        failing_disk,   ///< Fails all calls, the syncs or the writes of `node` with `EIO`, depending on `amount`.
+        read_only_disk, ///< Fails every change to the files of `node` with `EROFS`.
+        full_disk,      ///< Fails the allocations of `node` with `ENOSPC`, and also its writes if `amount` is even.
+        corrupt_disk,   ///< Makes two thirds of the keys of `node` unreadable. `amount` selects them.
         join,           ///< Adds a new node with a capacity of `amount`.
         leave,          ///< Makes `node` hand over its shards and leave the ring.
         remove,         ///< Kills `node` permanently and removes it from the ring.
@@ -42,7 +46,7 @@ struct Fault {
         split_shard,    ///< Splits a shard at the client key whose number is `amount`.
         move_shard,     ///< Moves one replica of the shard that holds client key number `amount` to `node`.
     };
-    /// The number of Kind values, excluding membership changes.
+    /// The number of Kind values, excluding disk errors and membership changes.
     static constexpr std::size_t kinds = 12;
 
     Kind kind = Kind::crash;    ///< The type of the fault.
@@ -55,6 +59,8 @@ struct Fault {
 
     /// Returns whether the fault pauses or crashes the node, or destroys its disk.
     KVILT_DECL bool takes_node_down() const noexcept;
+    /// Returns whether the fault makes the node's disk return errors.
+    bool is_disk_error() const noexcept { return kind >= Kind::failing_disk && kind <= Kind::corrupt_disk; }
     /// Returns whether this is a membership change.
     bool changes_members() const noexcept { return kind >= Kind::join; }
     /// Returns whether this kind of fault uses `amount` as the index of a client key.
@@ -70,10 +76,29 @@ using Faults = std::vector<Fault>;
 
 /// Returns a short description of the kind, such as `"lose disk"`.
 constexpr const char* name_of(Fault::Kind kind) noexcept {
-    constexpr const char* names[] = {"cut one way",     "cut",          "split",      "pause",        "crash",
-                                     "lose disk",       "slow",         "clock skew", "clock jump",   "wrong detector",
-                                     "slow disk of",    "hung disk of", "join",       "drain",        "remove",
-                                     "set capacity of", "replace",      "split at",   "move shard of"};
+    constexpr const char* names[] = {"cut one way",
+                                     "cut",
+                                     "split",
+                                     "pause",
+                                     "crash",
+                                     "lose disk",
+                                     "slow",
+                                     "clock skew",
+                                     "clock jump",
+                                     "wrong detector",
+                                     "slow disk of",
+                                     "hung disk of",
+                                     "failing disk of",
+                                     "read-only disk of",
+                                     "full disk of",
+                                     "corrupt disk of",
+                                     "join",
+                                     "drain",
+                                     "remove",
+                                     "set capacity of",
+                                     "replace",
+                                     "split at",
+                                     "move shard of"};
     return names[static_cast<std::size_t>(kind)];
 }
 
@@ -99,7 +124,8 @@ struct NemesisOptions {
     Duration skew_max = 500ms;        ///< The maximum size of a clock skew or jump, in either direction.
     std::uint64_t slow_max = 20;      ///< The maximum Fault::amount of a slowdown. Must be at least 1.
     Duration disk_latency_max = 20ms; ///< The maximum average duration of a sync on a slow disk. Must be positive.
-    std::vector<Fault::Kind> kinds{}; ///< The kinds to choose from. Empty means all except membership changes.
+    /// The kinds to choose from. Empty means all except disk errors and membership changes.
+    std::vector<Fault::Kind> kinds{};
 };
 
 /// Generates random fault schedules, in the style of Jepsen's nemesis.

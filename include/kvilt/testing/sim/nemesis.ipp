@@ -85,6 +85,7 @@ KVILT_DECL Fault Nemesis::draw() {
     default:
         break;
     }
+    if (fault.is_disk_error()) fault.amount = static_cast<std::int64_t>(amount % 600);
     if (fault.kind == Fault::Kind::clock_jump) fault.end_us = fault.start_us;
     return fault;
 }

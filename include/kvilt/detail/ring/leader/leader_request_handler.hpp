@@ -81,6 +81,10 @@ public:
     std::uint64_t corruption_errors() const noexcept { return base_.corruption_errors(); }
     std::uint64_t failed_writes() const noexcept { return base_.failed_writes(); }
     bool can_write() const noexcept { return base_.can_write(); }
+    std::uint64_t leading_term(ShardId shard) {
+        const auto group = group_of(shard);
+        return group ? (*group)->leading_term() : 0;
+    }
 
 private:
     static bool targets_shard(const Message& request) noexcept {

@@ -227,13 +227,18 @@ private:
                         [this, &node, number](Receive* operation) {
                             receiving_[number] = false;
                             if (operation != nullptr && operation->result())
-                                state_.require_success(node.member().finish_receiving(*operation),
-                                                       "completing the move of a shard");
+                                require_if_disk_works(node, node.member().finish_receiving(*operation),
+                                                      "completing the move of a shard");
                         });
         }
         Node& node = state_.nodes[state_.random.below(state_.nodes.size())];
-        if (node.is_serving()) state_.require_success(node.member().erase_given_up(), "erasing a shard that has moved");
+        if (node.is_serving())
+            require_if_disk_works(node, node.member().erase_given_up(), "erasing a shard that has moved");
         return receives;
+    }
+
+    void require_if_disk_works(const Node& node, const Result<void>& result, const char* what) {
+        if (!node.has_disk_errors()) state_.require_success(result, what);
     }
 
     Node* any_member() {

@@ -104,6 +104,7 @@ public:
     std::uint64_t unknown() const noexcept { return unknown_; }
     std::uint64_t failed() const noexcept { return failed_; }
     const std::map<Errc, std::uint64_t>& errors() const noexcept { return errors_; }
+    const std::string& first_refusal() const noexcept { return first_refusal_; } // see RingVerdict::refused
 
     static std::string key_of(std::uint64_t number) { return "key-" + std::to_string(number); }
 
@@ -217,7 +218,8 @@ private:
         if (write->cell()) call->result.operation.version = version_of(*write->cell());
         if (write->result()) return finish(call, Operation::Outcome::ok, write);
         const Errc code = write->result().error().code;
-        const bool refused = code == Errc::unavailable || code == Errc::conflict || code == Errc::siblings;
+        const bool refused = code == Errc::unavailable || code == Errc::conflict || code == Errc::siblings ||
+                             (cluster::is_storage_failure(code) && !write->cell());
         finish(call, refused ? Operation::Outcome::failed : Operation::Outcome::unknown, write);
     }
 
@@ -229,8 +231,14 @@ private:
         answered_ += outcome == Operation::Outcome::ok;
         unknown_ += outcome == Operation::Outcome::unknown;
         failed_ += outcome == Operation::Outcome::failed;
-        if (operation != nullptr && !operation->result()) ++errors_[operation->result().error().code];
+        if (operation != nullptr && !operation->result()) note_error(operation->result().error());
         if (call->client < options_.clients) next(call->client, call->next);
+    }
+
+    void note_error(const Error& error) {
+        ++errors_[error.code];
+        if (first_refusal_.empty() && error != Errc::unknown && error != Errc::conflict && error != Errc::siblings)
+            first_refusal_ = "at " + std::to_string(queue_.now_us()) + " us: " + error.message();
     }
 
     static ValueId id_of(Bytes value) noexcept {
@@ -265,6 +273,7 @@ private:
     std::uint64_t unknown_ = 0;
     std::uint64_t failed_ = 0;
     std::map<Errc, std::uint64_t> errors_{};
+    std::string first_refusal_{};
 };
 /// @endcond
 

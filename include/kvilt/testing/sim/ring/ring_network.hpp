@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/detail/ring/protocol/owned_message.hpp>
 #include <kvilt/env/network.hpp>
 #include <kvilt/testing/sim/event_hash.hpp>
@@ -60,6 +61,7 @@ public:
     sim::Network& links() noexcept { return links_; }
     EventHash& hash() noexcept { return hash_; }
     std::uint64_t delivered() const noexcept { return delivered_; }
+    std::uint64_t storage_errors() const noexcept { return storage_errors_; }
 
 private:
     using Shared = std::shared_ptr<OwnedMessage>;
@@ -86,6 +88,7 @@ private:
 
     void deliver(const Message& message, Fate fate) {
         ++delivered_;
+        storage_errors_ += message.error && cluster::is_storage_failure(*message.error);
         add_to_hash(message);
         RingEndpoint* const endpoint = endpoints_[message.to.number];
         if (message.kind == MessageKind::reply) return endpoint->receive_reply(message);
@@ -114,6 +117,7 @@ private:
     Tamper tamper_{};
     EventHash hash_{};
     std::uint64_t delivered_ = 0;
+    std::uint64_t storage_errors_ = 0; // delivered replies that report one
 };
 
 } // namespace kvilt::sim

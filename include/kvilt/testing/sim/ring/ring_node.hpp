@@ -9,6 +9,7 @@
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/testing/sim/failure_detector.hpp>
 #include <kvilt/testing/sim/node_clock.hpp>
+#include <kvilt/testing/sim/ring/disk_errors.hpp>
 #include <kvilt/testing/sim/ring/ring_network.hpp>
 #include <kvilt/testing/sim/ring/running_operations.hpp>
 #include <kvilt/testing/sim/ring/slow_disk.hpp>
@@ -61,14 +62,14 @@ public:
         ReadsDuringSync reads_during_sync;
         SlowDisks slow_disks;
         SlowDiskCounts& slow_disk_counts;
-        std::function<bool(NodeId)> is_slow;    // whether that node considers its own disk slow
+        std::function<bool(NodeId)> is_suspect; // see RingNode::is_suspect()
         std::function<void(NodeId)> power_lost; // called after the node has crashed
         const cluster::TtlState<typename Ring::Threads>* ttl_state;
     };
 
     RingNode(NodeId self, const Context& context)
         : self_(self), context_(context), placement_(context.placement), clock_(context.network.links().queue()),
-          detector_(context.network.links(), context.is_slow, mix(context.seed, 0xde7)),
+          detector_(context.network.links(), context.is_suspect, mix(context.seed, 0xde7)),
           random_(mix(context.seed, 0x5b5)),
           disk_(*this, {self, context.network, context.slow_disk_counts, context.slow_disks, Ring::has_leader,
                         mix(context.seed, 0xd15c)}),
@@ -85,6 +86,22 @@ public:
     const typename Ring::Placement& placement() const noexcept { return placement_; }
     MemoryWorld& world() noexcept override { return *world_; }
     SlowDisk& disk() noexcept { return disk_; }
+    std::uint64_t runs() const noexcept { return runs_; }
+    // Whether the node reports itself as suspect.
+    bool is_suspect() const noexcept {
+        return disk_.is_slow() || (has_disk_errors() && serving_ && !member_->can_write());
+    }
+
+    // ---- disk errors, which affect a node only once it has started and has its data
+
+    bool has_disk_errors() const noexcept { return errors_.any(); }
+    // When its last fault ends, the node resumes, as maintenance makes it do in a store.
+    Result<void> change_disk_errors(const FaultStep& step) {
+        errors_.apply(step);
+        if (!serving_) return {};
+        errors_.inject_into(*world_);
+        return errors_.any() ? Result<void>() : member_->engine().resume();
+    }
 
     // ---- start, restart and crash
 
@@ -96,7 +113,7 @@ public:
             MemoryWorld::Options{.seed = mix(context_.seed, ++disks_), .file_bytes_max = 64_MiB});
         KVILT_TRY(open(true));
         if (is_complete) KVILT_TRY(member_->metadata().set_complete());
-        serving_ = is_complete;
+        set_serving(is_complete);
         knows_fences_ = false;
         return {};
     }
@@ -116,14 +133,14 @@ public:
         placement_ = context_.placement;
         KVILT_TRY(open(false));
         KVILT_TRY_ASSIGN(is_complete, member_->metadata().is_complete());
-        serving_ = is_complete;
+        set_serving(is_complete);
         return {};
     }
 
     // Call this once the node has received all of its data from the other nodes.
     Result<void> finish_rebuild() {
         KVILT_TRY(member_->metadata().set_complete());
-        serving_ = true;
+        set_serving(true);
         return {};
     }
 
@@ -181,7 +198,18 @@ public:
     void receive_reply(const Message& reply) override { operations_.reply(reply); }
 
 private:
-    void execute(const Message& request, ReplySink& sink) override { member_->receive(request, sink); }
+    void set_serving(bool serving) {
+        serving_ = serving;
+        if (serving && errors_.any()) errors_.inject_into(*world_);
+    }
+
+    void execute(const Message& request, ReplySink& sink) override {
+        if (!errors_.hits_bad_block(request)) return member_->receive(request, sink);
+        Message reply = reply_to(request);
+        reply.error = Errc::corruption;
+        reply.payload = "a block is unreadable";
+        sink.reply(reply);
+    }
 
     void lose_power(const CrashChoice& choice) override {
         context_.network.links().crash(self_);
@@ -204,7 +232,7 @@ private:
     void serve(const Message& request, ReplySink& sink) {
         if (disk_.take(request)) return;
         syncing_request_ = true;
-        member_->receive(request, sink);
+        execute(request, sink);
         syncing_request_ = false;
         if (after_power_loss_ == nullptr) return;
         end(std::move(after_power_loss_));
@@ -217,7 +245,7 @@ private:
         if (!syncing_request_ || waiting_.empty()) return;
         syncing_request_ = false;
         for (const auto& request : std::exchange(waiting_, {}))
-            member_->receive(request->message(), context_.network.reply_sink());
+            execute(request->message(), context_.network.reply_sink());
         syncing_request_ = true;
         if (random_.below(100) >= context_.reads_during_sync.power_lost_percent) return;
         after_power_loss_ =
@@ -250,6 +278,7 @@ private:
             &detector_, context_.shared_clock, nullptr,     context_.lag_observer,        context_.ttl_state};
         KVILT_TRY_ASSIGN(member, Member::open(self_, std::move(engine), context));
         member_ = std::move(member);
+        ++runs_;
         return fresh ? record_files() : Result<void>{};
     }
 
@@ -274,6 +303,8 @@ private:
     SimulatedFailureDetector detector_;
     DeterministicRandom random_;
     SlowDisk disk_;
+    DiskErrors errors_{};
+    std::uint64_t runs_ = 0;
     std::uint64_t disks_ = 0;
     std::unique_ptr<MemoryWorld> world_{};
     std::unique_ptr<MemoryWorld> after_power_loss_{}; // the disk as left by a power loss during a request

@@ -61,6 +61,8 @@ struct RingOptions {
     /// If true, a client's request leaves lagging followers to a background repair unless it needs them for its quorum,
     /// as in a store that isolates slow disks. Applies only to rings with leaders.
     bool background_catch_up = false;
+    /// Whether to check the nodes' internal state after each event; see RingVerdict::invariant.
+    bool checks_invariants = false;
     /// An optional hook that can modify, drop, duplicate or falsely acknowledge each message as it is sent. kvilt's own
     /// tests use it to inject protocol bugs.
     RingNetwork::Tamper tamper{};

@@ -6,6 +6,7 @@
 
 #include <kvilt/testing/sim/nemesis.hpp>
 #include <kvilt/testing/sim/ring/ring_changes.hpp>
+#include <kvilt/testing/sim/ring/ring_invariants.hpp>
 #include <kvilt/testing/sim/swim_nodes.hpp>
 
 #include <algorithm>
@@ -68,8 +69,8 @@ public:
         for (std::size_t flip = 0; flip < options.bit_flips; ++flip)
             state_.queue.at((flip + 1) * to_us(options.bit_flip_interval),
                             [this] { flip_a_bit(state_.nodes[state_.random.below(state_.nodes.size())]); });
-        while (state_.violation.empty() && (steps_left_ != 0 || !clients_.done()) && state_.queue.run_one()) {
-        }
+        while (state_.violation.empty() && (steps_left_ != 0 || !clients_.done()) && state_.queue.run_one())
+            check_invariants();
         state_.stopping = true;
         if (gossip_) gossip_->stop();
         return state_.violation;
@@ -122,6 +123,16 @@ public:
         return state_.violation;
     }
 
+    /// Checks the internal state of the nodes if RingOptions::checks_invariants is set. run() calls this after each
+    /// event.
+    ///
+    /// @return A description of the first violation so far, or an empty string.
+    const std::string& check_invariants() {
+        if (state_.options.checks_invariants)
+            for (Node& node : state_.nodes) invariants_.check(node, state_.options.clients.keys);
+        return invariants_.violation();
+    }
+
     /// Returns all nodes, indexed by node number and including retired ones.
     std::deque<Node>& nodes() noexcept { return state_.nodes; }
     /// Returns the latest assignment of shards to nodes that any running node knows.
@@ -158,6 +169,10 @@ private:
         apply(step, state_.network.links());
         if (step.fault.node == no_node || step.fault.node.number >= state_.nodes.size()) return;
         Node& node = state_.nodes[step.fault.node.number];
+        if (step.fault.is_disk_error()) {
+            state_.require_success(node.change_disk_errors(step), "resuming a node");
+            return watch_disks();
+        }
         if (state_.is_retired(node)) {
             // A test may have restarted the node. Its timers are gone now, so its operations would never end.
             if (node.is_running() && state_.network.links().down(node.self())) node.crash(CrashChoice::everything());
@@ -216,7 +231,7 @@ private:
         for (Node& other : state_.nodes)
             if (operator_.is_busy() || (!other.is_serving() && !state_.is_retired(other)) || state_.is_lost(other))
                 return;
-        if (state_.is_retired(node)) return;
+        if (state_.is_retired(node) || node.has_disk_errors()) return;
         const auto flipped = node.flip(state_.random);
         state_.require_success(flipped ? Result<void>{} : std::unexpected(flipped.error()), "flipping a bit");
         if (!flipped || !*flipped) return;
@@ -316,7 +331,7 @@ private:
             if (state_.stopping) return;
             for (Node& node : state_.nodes) {
                 if (node.is_running() && !state_.model.paused(node.self())) assess_disk(node);
-                if (node.disk().is_degraded() || node.disk().is_slow()) watch_disks();
+                if (node.disk().is_degraded() || node.disk().is_slow() || node.has_disk_errors()) watch_disks();
             }
         });
     }
@@ -328,7 +343,7 @@ private:
         node.disk().assess(cluster::typical_latency_us(std::move(others_us)));
         if (!gossip_) return;
         gossip_->act(node.self(), [&](cluster::SwimProtocol& protocol, std::uint64_t now_us, cluster::SwimOutput&) {
-            protocol.set_healthy(!node.disk().is_slow(), now_us);
+            protocol.set_healthy(!node.is_suspect(), now_us);
         });
     }
 
@@ -338,6 +353,7 @@ private:
         if (!state_.queue.run(300'000))
             state_.require_success(failure(Errc::unknown, "settle", "the event queue never drains"),
                                    "waiting for an idle ring");
+        check_invariants();
     }
 
     template <class Act>
@@ -352,6 +368,7 @@ private:
     RingOperator<Ring> operator_{state_};
     Clients clients_;
     RingChanges<Ring> changes_;
+    RingInvariants<Ring> invariants_{};
     std::vector<std::int64_t> clocks_off_us_; // the skew set at the last restart
     std::size_t steps_left_ = 0;
     bool is_watching_disks_ = false;

@@ -58,7 +58,7 @@ struct RingState {
                                              .reads_during_sync = options.reads_during_sync,
                                              .slow_disks = options.slow_disks,
                                              .slow_disk_counts = counts.slow_disks,
-                                             .is_slow = [this](NodeId of) { return is_slow(of); },
+                                             .is_suspect = [this](NodeId of) { return is_suspect(of); },
                                              .power_lost = [this](NodeId of) { power_lost(nodes[of.number]); },
                                              .ttl_state = &ttl_state};
         return nodes.emplace_back(added, context);
@@ -70,7 +70,7 @@ struct RingState {
                std::min(Ring::Replication::replication_factor, placement.copies());
     }
 
-    bool is_slow(NodeId node) { return node.number < nodes.size() && nodes[node.number].disk().is_slow(); }
+    bool is_suspect(NodeId node) { return node.number < nodes.size() && nodes[node.number].is_suspect(); }
 
     bool is_lost(const Node& node) const { return lost[node.self().number]; }
     void set_lost(const Node& node, bool is_lost) { lost[node.self().number] = is_lost; }

@@ -25,6 +25,7 @@ struct RingTally {
     std::uint64_t unknown = 0;         ///< Client operations whose outcome is unknown.
     std::uint64_t failed = 0;          ///< Client operations that failed without taking effect.
     std::uint64_t delivered = 0;       ///< Messages that were delivered.
+    std::uint64_t storage_errors = 0;  ///< Replies that reported a disk error.
     std::uint64_t crashes = 0;         ///< Node crashes, including lost disks and power losses.
     std::uint64_t rebuilds = 0;        ///< Rebuilds of a node from its peers.
     std::uint64_t damages = 0;         ///< Corrupted disks that were detected.
@@ -46,6 +47,7 @@ struct RingTally {
         return std::to_string(broken) + " of " + std::to_string(runs) + " runs violate the guarantee; " +
                std::to_string(answered) + " operations answered, " + std::to_string(unknown) + " unknown, " +
                std::to_string(failed) + " failed; " + std::to_string(delivered) + " messages, " +
+               (storage_errors == 0 ? "" : std::to_string(storage_errors) + " disk errors, ") +
                std::to_string(crashes) + " crashes, " + std::to_string(damages) + " disks found damaged, " +
                std::to_string(rebuilds) + " nodes rebuilt, " + std::to_string(hints_delivered) + " hints, " +
                std::to_string(repaired) + " cells repaired, " + std::to_string(purged_keys) + " tombstones purged" +
@@ -101,6 +103,20 @@ inline Faults ring_faults(std::uint64_t seed, std::size_t nodes, std::size_t los
     return faults;
 }
 
+/// Returns up to `count` faults within 120 ms, each of which makes one of `nodes` disks failing, read-only, full or
+/// corrupt. They can be appended to any other schedule.
+inline Faults disk_errors(std::uint64_t seed, std::size_t nodes, std::size_t count) {
+    using enum Fault::Kind;
+    return Nemesis({.seed = mix(seed, 0xe10),
+                    .nodes = nodes,
+                    .duration = 120ms,
+                    .faults = count,
+                    .fault_duration_min = 2ms,
+                    .fault_duration_max = 60ms,
+                    .kinds = {failing_disk, read_only_disk, full_disk, corrupt_disk}})
+        .schedule();
+}
+
 /// Tests a consistency guarantee by running one RingSimulation per seed, and shrinks failures to a minimal example.
 ///
 /// @tparam Ring The ring to simulate; use `RingOf<Store>`.
@@ -131,6 +147,7 @@ public:
             tally.unknown += simulation.clients().unknown();
             tally.failed += simulation.clients().failed();
             tally.delivered += simulation.network().delivered();
+            tally.storage_errors += simulation.network().storage_errors();
             tally.crashes += simulation.counts().crashes;
             tally.rebuilds += simulation.counts().rebuilds;
             tally.damages += simulation.counts().damages;

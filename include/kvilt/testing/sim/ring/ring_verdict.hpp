@@ -99,13 +99,16 @@ ValueIds final_values(RingSimulation<Ring>& simulation, const std::string& key) 
 struct RingVerdict {
     /// The unexpected failure of an operation such as a restart or repair. If this is set, nothing else was checked.
     std::string failed{};
-    std::string diverged{};       ///< The replicas still differ after healing; see check_converged().
-    std::string unlinearizable{}; ///< A history is not linearizable; see LinearizabilityChecker.
-    std::string irregular{};      ///< A read missed an acknowledged write; see check_regular().
-    std::string resurrected{};    ///< A deleted value reappeared; see check_resurrection().
-    std::string lost{};           ///< An acknowledged write was lost; see check_lost_updates().
-    std::string false_siblings{}; ///< A read returned a sibling that an acknowledged write had replaced.
-    bool undecided = false;       ///< A linearizability check ran out of budget.
+    std::string diverged{};           ///< The replicas still differ after healing; see check_converged().
+    std::string unlinearizable{};     ///< A history is not linearizable; see LinearizabilityChecker.
+    std::string irregular{};          ///< A read missed an acknowledged write; see check_regular().
+    std::string resurrected{};        ///< A deleted value reappeared; see check_resurrection().
+    std::string lost{};               ///< An acknowledged write was lost; see check_lost_updates().
+    std::string false_siblings{};     ///< A read returned a sibling that an acknowledged write had replaced.
+    std::string invariant{};          ///< A node's state was inconsistent; see RingOptions::checks_invariants.
+    std::string refused{};            ///< A request failed, other than by a conflict or with an unknown outcome.
+    std::uint64_t unknown_writes = 0; ///< The number of writes whose outcome is unknown.
+    bool undecided = false;           ///< A linearizability check ran out of budget.
 };
 
 /// Runs a RingSimulation and applies the checkers that suit the ring's policies. Not thread-safe.
@@ -121,6 +124,9 @@ public:
         verdict.failed = simulation.run();
         if (verdict.failed.empty()) verdict.failed = simulation.heal();
         if (!verdict.failed.empty()) return verdict;
+        verdict.invariant = simulation.check_invariants();
+        verdict.refused = simulation.clients().first_refusal();
+        verdict.unknown_writes = simulation.clients().unknown();
         verdict.diverged = check_converged(simulation);
         for (const auto& [key, operations] : simulation.clients().histories()) {
             if constexpr (RingClients<Ring>::siblings)

@@ -1,0 +1,96 @@
+// Simulates disk errors in each mode of replication, and checks that they expose bugs planted in their handling.
+#include <kvilt/conflict/overwrite.hpp>
+#include <kvilt/table/lsm.hpp>
+
+#include "ring_churn.hpp"
+#include "ring_disk_errors.hpp"
+
+namespace disk_errors {
+
+using Linearizable = replication::Quorum<3, 2, 2, Mode::linearizable>;
+using Linear = ring::Of<conflict::LastWriteWins<>, Linearizable>;
+using OverTables = ring::Exactly<conflict::LastWriteWins<>, Linearizable, partition::Ring<1>, table::Lsm<>>;
+using Strict = ring::Of<conflict::LastWriteWins<clocks::ProcessWide>, replication::Quorum<3, 2, 2>>;
+using Single = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 1, 1>>;
+using Siblings = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>;
+using Sloppy = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2, Mode::sloppy>>;
+using Led = ring::Of<conflict::Overwrite, replication::LeaderFollower<3>>;
+using AsyncPair = ring::Exactly<conflict::Overwrite, replication::LeaderFollower<2, Ack::async>>;
+
+TEST_CASE("disk errors: linearizable quorums") { expect_no_violation<Linear, ring::linearizable>(); }
+TEST_CASE("disk errors: strict quorums") { expect_no_violation<Strict, ring::regular>(); }
+TEST_CASE("disk errors: quorums of one") { expect_no_violation<Single, ring::converges>(); }
+TEST_CASE("disk errors: vector clocks") { expect_no_violation<Siblings, ring::keeps_siblings>(); }
+TEST_CASE("disk errors: sloppy quorums") { expect_no_violation<Sloppy, ring::converges>(); }
+TEST_CASE("disk errors: leaders") { expect_no_violation<Led, ring::linearizable>(); }
+TEST_CASE("disk errors: asynchronous pairs") { expect_no_violation<AsyncPair, ring::converges>(); }
+
+template <auto make>
+ring::Options<OverTables> flushing(std::uint64_t seed) {
+    auto options = make(seed);
+    options.setting.engine.memtable.entries_max = 4;
+    options.setting.engine.table = {.file_bytes_max = 4_KiB, .level_bytes_base = 4_KiB, .block_bytes = 512};
+    return options;
+}
+
+TEST_CASE("disk errors: SSTables") {
+    expect_no_violation<OverTables, ring::linearizable>(flushing<storm<OverTables>>, flushing<alone<OverTables>>);
+}
+
+TEST_CASE("disk errors: membership changes") {
+    const auto make = [](std::uint64_t seed) {
+        return added_to(churn::with_faults<churn::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>>(seed));
+    };
+    ring::expect_no_violation<Siblings>({make, sound<ring::keeps_siblings>, 30});
+}
+
+// `change` modifies each message as it is sent.
+template <class Ring>
+void expect_bug_found(ring::Campaign<Ring> campaign, void (*change)(Message&)) {
+    campaign.make = [make = campaign.make, change](std::uint64_t seed) {
+        auto options = make(seed);
+        options.tamper = [change](sim::OwnedMessage& sent) {
+            change(sent.message());
+            return sim::RingNetwork::Fate::send;
+        };
+        return options;
+    };
+    CHECK(ring::run(campaign, true).broken == 1);
+}
+
+bool reports_storage_failure(const Message& message) {
+    return message.error && cluster::is_storage_failure(*message.error);
+}
+
+TEST_CASE("planted bug: a storage error goes to the client") {
+    const auto change = [](Message& message) {
+        if (reports_storage_failure(message)) message.error = Errc::incompatible;
+    };
+    expect_bug_found<Siblings>({alone<Siblings>, available<ring::keeps_siblings>}, change);
+    expect_bug_found<Led>({alone<Led>, available<ring::linearizable, 1>}, change);
+}
+
+TEST_CASE("planted bug: a write that the disk has rejected is acknowledged") {
+    expect_bug_found<Strict>({storm<Strict>, ring::regular}, [](Message& message) {
+        const bool of_write = !message.key.empty() && message.operation % cluster::Operation::phases == 2;
+        if (of_write && reports_storage_failure(message)) message.error.reset();
+    });
+}
+
+TEST_CASE("planted bug: an unreadable key counts as absent") {
+    expect_bug_found<Strict>({storm<Strict>, ring::regular}, [](Message& message) {
+        const bool of_read = !message.key.empty() && message.operation % cluster::Operation::phases == 0;
+        if (of_read && message.error == Errc::corruption) message.error.reset();
+    });
+}
+
+TEST_CASE("planted bug: a write that may have reached the WAL is stamped again") {
+    // No request may defer its sync, so only a failed disk sets the flag in a reply.
+    const auto change = [](Message& message) {
+        if (std::exchange(message.sync_deferred, false) && message.kind == MessageKind::reply) message.error = Errc::io;
+    };
+    expect_bug_found<Siblings>({alone<Siblings>, [](const sim::RingVerdict& verdict) { return verdict.invariant; }},
+                               change);
+}
+
+} // namespace disk_errors
