@@ -80,6 +80,19 @@ TEST_CASE("a sloppy quorum passes over replicas and fallback nodes that cannot w
     }
 }
 
+TEST_CASE("a hint whose sync has failed is counted and delivered") {
+    MemoryWorld world;
+    Sloppy store = Sloppy::open("ring", small<Sloppy>(4), world.environment()).value();
+    const NodeId down = store.cluster().owners("k")[2], holder = non_replicas(store, "k")[0];
+    store.cluster().stop(down).value();
+    world.inject({.kind = CallKind::sync, .path = directory(holder)});
+    store.put("k", "v", {.sync = true}).value();
+    store.resume().value();
+    CHECK(store.cluster().nodes()[holder.number].hints == 1);
+    store.cluster().start(down).value();
+    CHECK(store.cluster().nodes()[holder.number].hints == 0);
+}
+
 TEST_CASE_TEMPLATE("a ring that cannot write at all says why and writes nothing", Store, documented::ReadmeRing,
                    presets::DynamoDb) {
     MemoryWorld world;

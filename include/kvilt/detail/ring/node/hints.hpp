@@ -183,14 +183,14 @@ private:
             made = pack(kept, std::min(existing.since_us, now_us), scratch);
             return true;
         };
-        KVILT_TRY_ASSIGN(written, updater_.update_cold(stored, {.sync = sync}, decide, sync_by));
+        // The hint is counted before its sync, because it exists even if that fails.
+        KVILT_TRY_ASSIGN(written, updater_.update_cold(stored, {.sync = sync}, decide, engine::SyncBy::caller));
         if (written) {
             add(after);
             if (before != 0) remove(before);
-        } else if constexpr (P::durable) {
-            if (sync_by == engine::SyncBy::commit && engine_.syncs({.sync = sync}))
-                return engine_.sync(); // the stored hint covers this one, but may not be durable yet
         }
+        if constexpr (P::durable) // a stored hint that covers this one may not be durable yet either
+            if (sync_by == engine::SyncBy::commit && engine_.syncs({.sync = sync})) return engine_.sync();
         return {};
     }
 
