@@ -300,8 +300,10 @@ private:
         granted_.clear();
         std::string at;
         position.append_to(at);
+        // A leader that merely cannot read must step down too, or other coordinators would keep sending it writes.
         for (const NodeId voter : voters_)
-            if (may_vote(voter))
+            if (may_vote(voter) ||
+                (among(failed_, voter) && !among(non_voters_, voter) && !this->coordinator().suspects(voter)))
                 this->ask(voter, Purpose::request_vote, round_, group_message(MessageKind::request_vote, candidate_),
                           {at, {}});
     }
