@@ -5,7 +5,10 @@
 #include "ring_churn.hpp"
 #include "ring_disk_errors.hpp"
 
-namespace disk_errors {
+namespace disk_error_tests {
+
+using namespace disk_errors;
+using disk_errors::expect_no_violation;
 
 using Linearizable = replication::Quorum<3, 2, 2, Mode::linearizable>;
 using Linear = ring::Of<conflict::LastWriteWins<>, Linearizable>;
@@ -37,11 +40,16 @@ TEST_CASE("disk errors: SSTables") {
     expect_no_violation<OverTables, ring::linearizable>(flushing<storm<OverTables>>, flushing<alone<OverTables>>);
 }
 
+template <class Conflict, class Replication, auto promise>
+void expect_safe_churn() {
+    using Ring = churn::Of<Conflict, Replication>;
+    const auto make = [](std::uint64_t seed) { return added_to(churn::with_faults<Ring>(seed)); };
+    ring::expect_no_violation<Ring>({make, sound<promise>, 30});
+}
+
 TEST_CASE("disk errors: membership changes") {
-    const auto make = [](std::uint64_t seed) {
-        return added_to(churn::with_faults<churn::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>>(seed));
-    };
-    ring::expect_no_violation<Siblings>({make, sound<ring::keeps_siblings>, 30});
+    expect_safe_churn<conflict::VectorClock<>, replication::Quorum<3, 2, 2>, ring::keeps_siblings>();
+    expect_safe_churn<conflict::Overwrite, replication::LeaderFollower<3>, ring::linearizable>();
 }
 
 // `change` modifies each message as it is sent.
@@ -93,4 +101,4 @@ TEST_CASE("planted bug: a write that may have reached the WAL is stamped again")
                                change);
 }
 
-} // namespace disk_errors
+} // namespace disk_error_tests

@@ -51,7 +51,8 @@ public:
             const MessageKind kind = request.kind;
             if (kind == read || kind == update || kind == write)
                 return checksum64(request.key, static_cast<std::uint64_t>(fault.amount)) % 3 != 0;
-            return kind == read_page || kind == keys || kind == list_tombstones || kind == read_catch_up;
+            if (kind == read_catch_up) return !request.payload.empty(); // recent writes are in memory
+            return kind == read_page || kind == keys || kind == list_tombstones;
         });
     }
 
