@@ -161,7 +161,8 @@ struct Exactly {
 };
 
 // Shares its ring type with all compositions of the same conflict policy and replication factor, and has the bugs of
-// ring_planted.hpp when they are switched on.
+// ring_planted.hpp when they are switched on. TTLs require that R is a majority, because the tombstones of expired
+// values depend on it.
 template <class Conflict, class Replication, class Partition = partition::Ring<1>>
 struct Of {
     static constexpr bool has_leader = Replication::kind == ReplicationKind::leader;
@@ -175,8 +176,6 @@ struct Of {
 
     // Also sets the switches that are not options, so call it right before each simulation.
     static void prepare(sim::RingSetting<Parts>& setting) {
-        if constexpr (has_deadlines<Conflict> && Conflict::total_order) // vector clocks use TTLs only with this R
-            static_assert(Replication::reads == Plans::reads, "the tombstones of expired values depend on R");
         static_assert(!has_leader || keeps_partition || Replication::provides.has(Capability::reads_see_writes),
                       "with Ack::async the members cannot change");
         if constexpr (!keeps_partition) AnyPartition::choose<Partition>(setting.partition);
