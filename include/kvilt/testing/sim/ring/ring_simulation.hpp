@@ -350,10 +350,11 @@ private:
     // ---- the end
 
     void run_until_idle() {
-        if (!state_.queue.run(300'000))
+        std::size_t events_left = 300'000;
+        for (; events_left != 0 && state_.queue.run_one(); --events_left) check_invariants();
+        if (events_left == 0)
             state_.require_success(failure(Errc::unknown, "settle", "the event queue never drains"),
                                    "waiting for an idle ring");
-        check_invariants();
     }
 
     template <class Act>
