@@ -52,6 +52,12 @@ TEST_CASE("disk errors: membership changes") {
     expect_safe_churn<conflict::Overwrite, replication::LeaderFollower<3>, ring::linearizable>();
 }
 
+TEST_CASE("a leader whose sync of a member table fails does not reuse a position") {
+    using Ring = churn::Of<conflict::Overwrite, replication::LeaderFollower<3>>;
+    ring::Simulation<Ring> simulation(added_to(churn::with_faults<Ring>(178)));
+    CHECK(sound<ring::linearizable>(sim::RingChecker<Ring::Parts>().check(simulation)) == "");
+}
+
 // `change` modifies each message as it is sent.
 template <class Ring>
 void expect_bug_found(ring::Campaign<Ring> campaign, void (*change)(Message&)) {

@@ -102,13 +102,17 @@ public:
         for (ShardId shard = 0; shard < table.shards(); ++shard)
             if (!table.holds(shard, self_) && (shard >= shards_before || held(shard))) given_up.push_back(shard);
         if constexpr (has_groups) KVILT_TRY(enter_groups(table, own ? &*own : nullptr, held));
-        KVILT_TRY(metadata_.write_own("members", table.encode()));
-        KVILT_TRY(metadata_.set_fence_epoch(table.version));
-        KVILT_TRY(metadata_.make_durable());
+        // The record may survive even if its sync fails, so the node must not go back to serving under the old table.
+        const std::string encoded = table.encode();
+        Result<void> synced = metadata_.write_own("members", encoded);
+        if (!synced && metadata_.read_text("members").value_or("") != encoded) return synced;
+        if (synced) synced = metadata_.set_fence_epoch(table.version);
+        if (synced) synced = metadata_.make_durable();
         given_up_.insert(given_up_.end(), given_up.begin(), given_up.end());
         placement_.adopt(table);
         replica_store_.follow(placement_.splits());
-        return enter(table, now_us);
+        KVILT_TRY(enter(table, now_us));
+        return synced;
     }
 
     // Adopts the placement's table if this node has not recorded it yet. That happens when the nodes of a process share
@@ -176,7 +180,7 @@ private:
         return at != moves_.end() && at->shard == shard;
     }
 
-    // Applies a table that is already durable. Runs again after a crash.
+    // Applies a table that is already recorded. Runs again after a crash.
     Result<void> enter(const MemberTable& table, std::uint64_t now_us) {
         version_ = Placement::version_of(table);
         moves_.clear();
