@@ -24,7 +24,7 @@ struct RingMetrics {
     std::uint64_t hints_delivered = 0; ///< Hints delivered to the nodes that they were stored for.
     std::uint64_t repaired_cells = 0;  ///< Entries copied by anti-entropy and shard moves, but not by read repair.
     std::uint64_t repair_bytes = 0;    ///< Bytes sent between nodes for those entries, for hints and for comparisons.
-    std::uint64_t rebuilds = 0;        ///< Nodes that were refilled from the other replicas.
+    std::uint64_t rebuilds = 0;        ///< Nodes that were rebuilt, or whose damaged files were repaired.
 
     /// Returns the latency histogram for one kind of request.
     const Histogram& operator[](StoreCall call) const noexcept { return calls[static_cast<std::size_t>(call)]; }

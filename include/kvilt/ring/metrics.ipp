@@ -26,7 +26,7 @@ KVILT_DECL std::string RingMetrics::prometheus(std::string_view prefix) const {
     one("hints_delivered_total", "Hints delivered to their nodes.", hints_delivered);
     one("repaired_cells_total", "Entries copied by anti-entropy and shard moves.", repaired_cells);
     one("repair_bytes_total", "Bytes sent between nodes for repairs.", repair_bytes);
-    one("rebuilds_total", "Nodes refilled from the other replicas.", rebuilds);
+    one("rebuilds_total", "Nodes rebuilt, or repaired after damage to their files.", rebuilds);
     write_nodes(text);
     return text.take();
 }

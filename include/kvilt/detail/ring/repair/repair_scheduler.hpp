@@ -296,6 +296,7 @@ private:
                 result = start_unless_stopped(node);
                 if (slot.is_running()) result = {}; // the error is another node's
                 repaired_cells_ += damage_repair.cells();
+                cluster_.nodes().monitor().count(Repaired::nodes, 1);
             }
             if (damage_repair.was_settled())
                 slot.change_record([](NodeRecord& record) { record.doubts_after_repair = record.doubts; });
