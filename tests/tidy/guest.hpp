@@ -91,7 +91,7 @@ inline constexpr std::pair<Text, Text> confined_functions[] = {
     {"detail/env/posix_lock.ipp", "pthread_atfork"},
     {"detail/env/posix_mapping.ipp", "mincore"},
     {"detail/remote/etcd/rpc.hpp", "pthread_atfork"},
-    {"env/thread_executor.hpp", "pthread_detach pthread_join"},
+    {"env/thread_executor.hpp", "pthread_detach pthread_equal pthread_join pthread_self"},
     {"env/thread_executor.ipp", "pthread_create pthread_sigmask"},
 };
 

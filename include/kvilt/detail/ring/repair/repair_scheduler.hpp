@@ -91,7 +91,9 @@ public:
             if (!numbers.empty()) had_unsettled_ = true;
             for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(numbers))
                 if (cluster_.known(NodeId{number}))
-                    cluster_.node_slot(NodeId{number}).change_record([](NodeRecord& record) { ++record.doubts; });
+                    cluster_.node_slot(NodeId{number}).change_record([](NodeRecord& record) {
+                        record.inherited_doubts = ++record.doubts;
+                    });
             return {};
         });
     }

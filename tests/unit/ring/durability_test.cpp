@@ -1,0 +1,45 @@
+// What the documented rings promise about puts and erases after a killed process or a power loss.
+#include "../../rings.hpp"
+#include "isolation/slow_world.hpp"
+
+namespace ring_durability {
+
+using namespace ring;
+
+constexpr int keys = 12; // the odd ones get erased
+
+template <class Store>
+void check_survivors(const char* event, const std::unique_ptr<MemoryWorld>& world) {
+    INFO(std::string(event));
+    auto store = Store::open("ring", {}, world->environment()).value();
+    for (int n = 0; n < keys; ++n) {
+        const auto expected = n % 2 == 0 ? std::optional(value(n)) : std::nullopt;
+        if constexpr (std::same_as<Store, presets::Cassandra>) // a read from one replica may be stale
+            CHECK(store.get(key(n), level::all).value() == expected);
+        else
+            CHECK(store.get(key(n)).value() == expected);
+    }
+}
+
+TEST_CASE_TEMPLATE("acknowledged writes survive a kill, and a power loss after sync()", Store, documented::ReadmeRing,
+                   presets::Cassandra, presets::Riak, presets::DynamoDb, presets::RedisCluster) {
+    SlowWorld world;
+    auto store = world.open<Store>({});
+    for (int n = 1; n < keys; n += 2) store.put(key(n), value(n)).value();
+    store.sync().value();
+    for (int n = 0; n < keys; ++n) (n % 2 == 0 ? store.put(key(n), value(n)) : store.erase(key(n))).value();
+    SUBCASE("one node is down") {
+        check_survivors<Store>("kill", world.memory().kill());
+        store.cluster().crash(NodeId{0}).value();
+    }
+    SUBCASE("all nodes have restarted") {
+        for (std::uint32_t node = 0; node < 3; ++node) {
+            store.cluster().crash(NodeId{node}).value();
+            store.cluster().start(NodeId{node}).value();
+        }
+    }
+    store.sync().value();
+    check_survivors<Store>("power loss", world.memory().crash(CrashChoice::nothing_unsynced()));
+}
+
+} // namespace ring_durability
