@@ -118,6 +118,11 @@ public:
     std::uint64_t superseded_writes() const noexcept { return request_handler_.superseded_writes(); }
     std::uint64_t corruption_errors() const noexcept { return request_handler_.corruption_errors(); }
     std::uint64_t failed_writes() const noexcept { return request_handler_.failed_writes(); }
+    std::vector<GroupId> groups_behind() const
+        requires(Ring::has_leader)
+    {
+        return request_handler_.groups_behind();
+    }
     bool can_write() const noexcept { return request_handler_.can_write(); }
     // Returns the term in which this node leads the shard's group, or 0.
     std::uint64_t leading_term(ShardId shard)

@@ -12,6 +12,7 @@ TEST_CASE_TEMPLATE("unsynced writes succeed while every call to one disk hangs",
     SlowWorld world;
     auto store = world.open<Store>({});
     for (int n = 0; n < 20; ++n) store.put(key(n), value(n)).value();
+    REQUIRE(eventually([&] { return has_recovered(store, 1); }));
     store.sync().value();
     world.hang([](const Call& call) { return is_on(call, 1); });
     for (int n = 20; n < 60; ++n) {

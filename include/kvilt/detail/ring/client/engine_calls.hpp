@@ -41,10 +41,7 @@ public:
 
     // Checks condition 2 for a caller that is about to sync all running nodes itself.
     Result<void> check_running_nodes_suffice(const char* operation) {
-        for (Part& part : parts_)
-            if (part.slot != nullptr)
-                part.is_done =
-                    part.slot->with([&](Member<Ring>& node) { part.is_current = is_current(*part.slot, node); });
+        for (Part& part : parts_) part.is_done = part.slot != nullptr && find_missed_writes(part);
         if (every_shard([&](const Tally& tally) { return is_covered(tally); })) return {};
         return too_many_down(operation);
     }
@@ -55,7 +52,8 @@ private:
     struct Part {
         NodeSlot<Ring>* slot; // null unless the node is a member
         bool is_done = false;
-        bool is_current = false; // it had missed no write
+        bool is_current = false; // it had missed no write, except in `groups_behind`
+        std::vector<GroupId> groups_behind{};
     };
     struct Tally {
         std::size_t done = 0;
@@ -65,10 +63,23 @@ private:
 
     bool is_covered(const Tally& tally) const noexcept { return tally.unsynced < acks_min_ || tally.current != 0; }
 
-    static bool is_current(const NodeSlot<Ring>& slot, const Member<Ring>& node) {
-        const NodeRecord record = slot.record();
-        return record.doubts <= std::max(record.settled_doubts, record.inherited_doubts) &&
-               node.failed_writes() == record.settled_failed_writes;
+    // Returns false if the node is down.
+    bool find_missed_writes(Part& part) const {
+        const Pass pass(nodes_.gate());
+        return part.slot->with([&](const Member<Ring>& node) {
+            const NodeRecord record = part.slot->record();
+            part.is_current = record.doubts <= std::max(record.settled_doubts, record.inherited_doubts) &&
+                              node.failed_writes() == record.settled_failed_writes;
+            if constexpr (Ring::has_leader) part.groups_behind = node.groups_behind();
+        });
+    }
+    bool has_all_writes(NodeId replica, ShardId shard) const {
+        const Part& part = parts_[replica.number];
+        if constexpr (Ring::has_leader)
+            if (std::binary_search(part.groups_behind.begin(), part.groups_behind.end(),
+                                   nodes_.placement().group_of(shard)))
+                return false;
+        return part.is_current && !nodes_.placement().may_lack(shard, replica);
     }
 
     void call_nodes(Act act, bool includes_suspects) {
@@ -80,8 +91,8 @@ private:
                 if (IsolatedNode* const isolated = part.slot->isolated()) {
                     if (!isolated->drain(includes_suspects)) return result;
                 }
+            if (!find_missed_writes(part)) return result;
             part.slot->with([&](Member<Ring>& node) {
-                part.is_current = is_current(*part.slot, node);
                 result = act(node.engine());
                 part.is_done = result.has_value();
             });
@@ -110,7 +121,7 @@ private:
                 if (replica.number >= parts_.size()) continue; // it has joined during the call
                 const Part& part = parts_[replica.number];
                 if (!plan_.uses_fallback_nodes) count(part, tally);
-                tally.current += part.is_done && part.is_current && !nodes_.placement().may_lack(shard, replica);
+                tally.current += part.is_done && has_all_writes(replica, shard);
             }
             if (!holds(tally)) return false;
         }

@@ -181,9 +181,16 @@ public:
         KVILT_TRY_ASSIGN(accepted, accept_leader(leader));
         if (!accepted) return make_status(false);
         if (make_status(true).has(at)) return make_status(true);
+        offered_ = std::max(offered_, at);
         if (state_.incomplete() || state_.position() != before) return make_status(false);
         KVILT_TRY(write(at, shard, key, cell));
         return make_status(true);
+    }
+
+    // Returns whether this node has rejected a write, and has not caught up since.
+    bool is_behind() const {
+        const std::lock_guard lock(mutex_);
+        return state_.incomplete() || state_.position() < offered_;
     }
 
     // ---- catch-up: leader side
@@ -434,6 +441,7 @@ private:
     GroupState<P> state_;
     RecentWrites recent_;
     Position synced_{};
+    Position offered_{};                      // the latest write that this node has been asked to append
     Leader known_leader_{};                   // the leader named by the latest message
     std::optional<CatchUpSession> session_{}; // the catch-up in progress, if any
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};

@@ -86,6 +86,14 @@ public:
         return group ? (*group)->leading_term() : 0;
     }
 
+    // See GroupParticipant::is_behind(). The result is sorted. The membership must not change during the call.
+    std::vector<GroupId> groups_behind() const {
+        std::vector<GroupId> behind;
+        for (GroupId group = 0; group < groups_.size(); ++group)
+            if (groups_[group] != nullptr && groups_[group]->is_behind()) behind.push_back(group);
+        return behind;
+    }
+
 private:
     static bool targets_shard(const Message& request) noexcept {
         switch (request.kind) {
