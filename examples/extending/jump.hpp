@@ -3,7 +3,7 @@
 // policy of this name, so it shares the library's code for racks and for the layout text.
 #pragma once
 
-#include <kvilt/detail/partition/fixed_slots.hpp>
+#include <kvilt/partition/slots.hpp>
 
 namespace extending {
 

@@ -3,8 +3,7 @@
 // policy of this name, so it shares the library's code for racks and for the layout text.
 #pragma once
 
-#include <kvilt/detail/core/floats.hpp>
-#include <kvilt/detail/partition/fixed_slots.hpp>
+#include <kvilt/partition/slots.hpp>
 
 #include <bit>
 #include <utility>
@@ -32,6 +31,13 @@ inline std::uint64_t minus_log2(std::uint64_t x) noexcept {
     return (std::uint64_t{zeros + 1} << bits) - fraction;
 }
 
+// Keeps -ffast-math from multiplying by a reciprocal, which would round differently and could move keys.
+inline double divide(double dividend, double divisor) noexcept {
+    const volatile double opaque = divisor;
+    const volatile double quotient = dividend / opaque;
+    return quotient;
+}
+
 // Scores each node for a slot. The highest score wins, and ties go to the lower node number.
 class RendezvousScores {
 public:
@@ -47,8 +53,7 @@ public:
     // the nodes in the same order.
     std::pair<double, std::uint64_t> score(ShardId slot, std::uint32_t node) const noexcept {
         const std::uint64_t score = mix(mix(slot), node);
-        return {weighted_ ? kvilt::detail::divide(capacities_[node], static_cast<double>(minus_log2(score))) : 0,
-                score};
+        return {weighted_ ? divide(capacities_[node], static_cast<double>(minus_log2(score))) : 0, score};
     }
 
     // Returns the node with the highest score. A node can beat the best one so far only if it has a higher random
