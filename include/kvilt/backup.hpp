@@ -164,14 +164,17 @@ public:
                                Hold hold, const cluster::BackupPlaces& nodes = {}, const std::string& location = {}) {
         FileSystem& files = *environment_.files;
         const engine::StoreDirectory& disk = root == nullptr ? engines[0]->disk() : *root;
-        KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*disk.environment.files,
-                                                                location.empty() ? disk.directory : location));
+        KVILT_TRY_ASSIGN(source, nodes.root
+                                     ? nodes.root->source
+                                     : engine::BackupSource::of_store(*disk.environment.files,
+                                                                      location.empty() ? disk.directory : location));
         for (const engine::Engine<P>* const one : engines)
             if (is_within(directory_, one->disk().directory))
                 return failure(Errc::invalid_argument, "back up", directory_ + " is inside the store's own directory");
-        KVILT_TRY_ASSIGN(lock, lock_for_adding(disk.permissions()));
+        const engine::StorePermissions permissions = nodes.root ? nodes.root->permissions : disk.permissions();
+        KVILT_TRY_ASSIGN(lock, lock_for_adding(permissions));
         KVILT_TRY_ASSIGN(places, find());
-        KVILT_TRY_ASSIGN(next, begin_backup(places.empty() ? 1 : places.back().number + 1, disk.permissions()));
+        KVILT_TRY_ASSIGN(next, begin_backup(places.empty() ? 1 : places.back().number + 1, permissions));
         std::erase_if(places, [](const Place& one) { return one.list.files.empty(); });
         engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
         if (auto written = write_all(writer, engines, root, hold, nodes, source); !written) {
@@ -223,7 +226,18 @@ private:
             return std::tuple(std::move(members), std::move(others),
                               std::unique_lock(ring.ttl_state().manifest_mutex()));
         };
-        auto added = add_engines(nodes.engines(), &ring.disk(), hold, nodes.places());
+        const auto& root = ring.opener().root();
+        const auto permissions = root.permissions();
+        cluster::BackupPlaces places = nodes.places();
+        places.root = {&*root.manifest(),
+                       {.directory = root.path()},
+                       permissions ? *permissions : nodes.engines().back()->disk().permissions()};
+        (void)root.with_time_limit([&](const Environment& environment) -> Result<void> {
+            KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*environment.files, root.path()));
+            places.root->source = std::move(source);
+            return {};
+        });
+        auto added = add_engines(nodes.engines(), &ring.disk(), hold, places);
         if (added) added->lost_nodes = nodes.down();
         return added;
     }
@@ -236,7 +250,7 @@ private:
         engine::ManifestState root_state;
         auto images = [&] {
             [[maybe_unused]] const auto held = hold();
-            if (root != nullptr) root_state = root->manifest->state();
+            if (root != nullptr) root_state = nodes.root ? *nodes.root->manifest : root->manifest->state();
             return engine::pin_live_files(engines);
         }();
         KVILT_TRY(writer.check_same_store(root == nullptr ? images[0]->identity() : root_state.identity, source));

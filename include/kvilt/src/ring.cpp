@@ -6,7 +6,9 @@
 #include <kvilt/detail/ring/membership/member_plan.ipp>
 #include <kvilt/detail/ring/membership/member_table.ipp>
 #include <kvilt/detail/ring/membership/members_file.ipp>
+#include <kvilt/detail/ring/open/disk_watch.ipp>
 #include <kvilt/detail/ring/open/node_directories.ipp>
+#include <kvilt/detail/ring/open/ring_directory.ipp>
 #include <kvilt/detail/ring/placement/load_plan.ipp>
 #include <kvilt/detail/ring/repair/replica_source.ipp>
 #include <kvilt/detail/ring/repair/staged_files.ipp>

@@ -4,6 +4,7 @@
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/detail/engine/backup_files.hpp>
+#include <kvilt/detail/engine/store_copies.hpp>
 #include <kvilt/detail/ring/membership/members_file.hpp>
 
 #include <charconv>
@@ -25,6 +26,14 @@ struct BackupPlaces {
     // puts the directory of every node under the store's directory.
     std::string members_name{};
     std::string members{};
+
+    // Describes the directory of an open ring, which the backup must not touch, because its disk may have failed.
+    struct Root {
+        const engine::ManifestState* manifest = nullptr; // guarded by the locks that the backup holds
+        engine::BackupSource source{};
+        engine::StorePermissions permissions{};
+    };
+    std::optional<Root> root{};
 
     template <class BackupWriter>
     Result<void> write_members(BackupWriter& to) const {

@@ -24,13 +24,22 @@ namespace kvilt::engine {
 // 3. An owner that has moved is recognized by its inode. Any other directory could be a copy of an owner that was
 //    renamed or unmounted, so the operator must confirm it by deleting the record.
 // 4. The record does not apply to a copy of the node's directory.
+// 5. A ring directory that was created in place of a missing one records only its path, because the original may
+// return.
 class NodeOwner {
 public:
     static constexpr const char* file_name = "OWNER";
 
+    // Given this, no call touches the store's directory, whose disk may have failed.
+    struct KnownStore {
+        FileId id{};                // zero if the directory could not be examined
+        bool is_substitute = false; // see invariant 5
+    };
+
     // `identity` comes from the manifest in the directory `store`, and is 0 if there is no manifest yet.
-    NodeOwner(FileSystem& files, std::string store, std::uint64_t identity, std::string node)
-        : files_(files), store_(std::move(store)), identity_(identity), node_(std::move(node)) {}
+    NodeOwner(FileSystem& files, std::string store, std::uint64_t identity, std::string node,
+              std::optional<KnownStore> known = std::nullopt)
+        : files_(files), store_(std::move(store)), identity_(identity), node_(std::move(node)), known_(known) {}
 
     // Returns Errc::incompatible if the node belongs to another directory. Does not modify any files.
     KVILT_DECL Result<void> check() const;
@@ -50,6 +59,8 @@ private:
     };
 
     std::string path() const { return node_ + "/" + file_name; }
+    Result<FileId> store_id() const { return known_ ? Result<FileId>(known_->id) : files_.identify(store_); }
+    bool is_substitute() const noexcept { return known_ && known_->is_substitute; }
     KVILT_DECL bool has_manifest(const std::string& directory) const;
 
     // Returns true if the node's directory exists and is outside the store's. Walks up through ".." so that symbolic
@@ -69,6 +80,7 @@ private:
     std::string store_;
     std::uint64_t identity_;
     std::string node_;
+    std::optional<KnownStore> known_;
 };
 
 } // namespace kvilt::engine

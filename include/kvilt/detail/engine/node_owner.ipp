@@ -10,13 +10,14 @@ KVILT_DECL Result<void> NodeOwner::check() const {
     if (!external) return {};
     KVILT_TRY_ASSIGN(recorded, read());
     if (!recorded) return {};
-    KVILT_TRY_ASSIGN(store, files_.identify(store_));
+    KVILT_TRY_ASSIGN(store, store_id());
     KVILT_TRY_ASSIGN(node, files_.identify(node_));
     if (owner_is_elsewhere(*recorded, store)) {
         const auto original = files_.identify(recorded->node);
         const bool copied = original ? *original != node : recorded->node_inode != node.inode;
         return copied ? Result<void>() : owned_by_other("the store in " + recorded->store);
     }
+    if (recorded->store_inode == 0 || (is_substitute() && recorded->store == store_)) return {};
     if (identity_ == 0 || recorded->store_inode == store.inode || recorded->node_inode != node.inode) return {};
     return failure(Errc::incompatible, "open node",
                    node_ + " belongs to a store that was last opened in " + recorded->store + ", and " + store_ +
@@ -27,11 +28,11 @@ KVILT_DECL Result<void> NodeOwner::check() const {
 KVILT_DECL Result<void> NodeOwner::claim() const {
     KVILT_TRY_ASSIGN(external, is_external());
     if (!external) return {};
-    KVILT_TRY_ASSIGN(store, files_.identify(store_));
+    KVILT_TRY_ASSIGN(store, store_id());
     KVILT_TRY_ASSIGN(node, files_.identify(node_));
-    const Ownership wanted{store.inode, node.inode, store_, node_};
+    const Ownership wanted{is_substitute() ? 0 : store.inode, node.inode, store_, node_};
     KVILT_TRY_ASSIGN(recorded, read());
-    if (recorded == wanted) return {};
+    if (recorded == wanted || (store == FileId() && recorded && recorded->store == store_)) return {};
     KVILT_TRY(detail::check_replaceable(files_, path()));
     std::string temporary = path() + ".new";
     KVILT_TRY_ASSIGN(file, detail::create_temporary(files_, temporary));
@@ -57,7 +58,8 @@ KVILT_DECL bool NodeOwner::has_manifest(const std::string& directory) const {
 
 KVILT_DECL Result<bool> NodeOwner::is_external() const {
     constexpr int depth_max = 64;
-    KVILT_TRY_ASSIGN(store, files_.identify(store_));
+    KVILT_TRY_ASSIGN(store, store_id());
+    if (store == FileId()) return !is_within(node_, store_) && files_.exists(node_).value_or(true);
     auto below = files_.identify(node_);
     if (!below && below.error() == Errc::not_found) return false;
     KVILT_TRY(below);
@@ -75,6 +77,7 @@ KVILT_DECL Result<bool> NodeOwner::is_external() const {
 }
 
 KVILT_DECL bool NodeOwner::owner_is_elsewhere(const Ownership& recorded, FileId store) const {
+    if (known_ && recorded.store == store_) return false;
     const auto owner = files_.identify(recorded.store);
     if (!owner || *owner == store || !has_manifest(recorded.store)) return false;
     return owner->inode == recorded.store_inode || store.inode != recorded.store_inode;

@@ -51,6 +51,7 @@ inline constexpr const char* node_format = "node";
 
 // On a mismatch, the error lists each differing slot with its format on disk and in this program.
 KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, Formats wanted);
+KVILT_DECL Result<void> compare_formats(const std::string& directory, const Formats& stored, Formats wanted);
 
 // Retries for up to `wait_us` while another store holds the lock. A killed process keeps its lock until the kernel has
 // finished tearing it down. Waiting stores queue, so that a process that closes and reopens the store cannot starve the

@@ -44,7 +44,10 @@ KVILT_DECL bool StoreDirectory::was_replaced(const FileSystem& live) const {
 }
 
 KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, Formats wanted) {
-    const Formats& stored = disk.manifest->state().formats;
+    return compare_formats(disk.directory, disk.manifest->state().formats, std::move(wanted));
+}
+
+KVILT_DECL Result<void> compare_formats(const std::string& directory, const Formats& stored, Formats wanted) {
     if (is_expiring_lww(stored)) mark_expiring_lww(wanted);
     const auto format_in = [](const Formats& formats, const std::string& slot) -> std::string {
         for (const auto& [name, format] : formats)
@@ -74,7 +77,7 @@ KVILT_DECL Result<void> compare_formats(const StoreDirectory& disk, Formats want
     if (difference.empty()) return {};
     if (is_other_composition)
         difference += "; open it with the composition that wrote it, or copy() it into a new store";
-    return failure(Errc::incompatible, "open store", disk.directory + difference);
+    return failure(Errc::incompatible, "open store", directory + difference);
 }
 
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,

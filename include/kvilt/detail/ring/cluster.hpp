@@ -6,6 +6,7 @@
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/client/bulk_requests.hpp>
 #include <kvilt/detail/ring/client/engine_calls.hpp>
+#include <kvilt/detail/ring/client/metadata_levels.hpp>
 #include <kvilt/detail/ring/cluster_scan.hpp>
 #include <kvilt/detail/ring/key_context.hpp>
 #include <kvilt/detail/ring/load_meter.hpp>
@@ -124,12 +125,22 @@ public:
     // if the conflict policy needs one for writing.
     Result<std::string> read_unmerged(Bytes key, std::vector<std::string>& values) const {
         std::string context;
-        KVILT_TRY(read(key, ConsistencyLevel::standard, front(), [&](const std::optional<Cell>& cell, const auto&) {
+        const auto use = [&](const std::optional<Cell>& cell, const auto&) {
             if (!cell) return;
             if constexpr (C::needs_current_value) context = context_of<C>(key, *cell);
             C::for_each_value(*cell, [&](Bytes value) { values.emplace_back(value); });
-        }));
+        };
+        const MetadataLevels levels = metadata_levels(key);
+        if (!levels.reads_try_all || !read(key, ConsistencyLevel::all, front(), use))
+            KVILT_TRY(read(key, levels.read, front(), use));
         return context;
+    }
+    MetadataLevels metadata_levels(Bytes key) const {
+        const typename Gate::Pass pass(nodes_.gate());
+        bool all_are_alive = true;
+        for (const NodeId node : placement().replicas(placement().shard_of(key)))
+            all_are_alive = all_are_alive && front_->liveness(node) == Liveness::alive;
+        return MetadataLevels::of<Ring>(all_are_alive);
     }
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
         requires has_deadlines<C>
@@ -353,7 +364,7 @@ public:
     auto& copy_counter() noexcept { return copy_counter_; } // see BulkRequests
     auto& upkeep() noexcept { return upkeep_; }
     auto& ttl_state() const noexcept { return ttl_state_; }
-    const auto& disk() const noexcept { return opening_.disk(); }
+    const auto& disk() const noexcept { return opening_.root().disk(); }
     auto& load_meter() const noexcept { return load_meter_; }
     RingLoad load() const {
         const typename Gate::Pass pass(nodes_.gate());

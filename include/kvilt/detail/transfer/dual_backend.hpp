@@ -130,6 +130,7 @@ public:
     Result<std::string> read_unmerged(Bytes key, std::vector<std::string>& values) const {
         return first_.read_unmerged(key, values);
     }
+    auto metadata_levels(Bytes key) const { return first_.metadata_levels(key); }
     static constexpr bool offers(ConsistencyLevel level) noexcept { return First::offers(level); }
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const { return first_.ttl(key, at); }
     const auto& ttl_state() const { return first_.ttl_state(); }

@@ -179,6 +179,10 @@ private:
             if (present != expected) return false;
             typename BackendOf<S>::PutOptions options{.sync = Provides<BackendOf<S>, Capability::durable>};
             options.context = std::move(context);
+            const auto levels = backend.metadata_levels(key);
+            options.level = ConsistencyLevel::all;
+            if (levels.writes_try_all && backend.write(key, desired, Always(), options)) return true;
+            options.level = levels.write;
             KVILT_TRY(backend.write(key, desired, Always(), options));
             return true;
         } else {

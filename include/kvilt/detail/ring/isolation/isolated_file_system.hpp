@@ -14,6 +14,7 @@ public:
     ~IsolatedFileSystem() override { disk_->dispose(std::move(files_)); } // it may own an open directory
 
     const std::shared_ptr<NodeDisk>& disk() const noexcept { return disk_; }
+    const std::shared_ptr<FileSystem>& underlying() const noexcept { return files_; }
 
     Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override {
         if (!is_within(path, disk_->directory())) return files_->open(path, mode);
@@ -47,6 +48,11 @@ public:
         KVILT_TRY_ASSIGN(held, run(directory, [=](FileSystem& files) { return files.lock(directory, mode); }));
         if (mode == LockMode::exclusive) disk_->set_probe_target(files_);
         return std::unique_ptr<DirectoryLock>(new Lock(disk_, std::move(held)));
+    }
+    std::unique_ptr<DirectoryLock> queue_for_lock(const std::string& directory) override {
+        using Place = Result<std::unique_ptr<DirectoryLock>>;
+        return run(directory, [=](FileSystem& files) { return Place(files.queue_for_lock(directory)); })
+            .value_or(nullptr);
     }
     Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const override {
         if (!is_within(directory, disk_->directory())) return files_->open_directory(directory);

@@ -48,6 +48,20 @@ public:
         return alive;
     }
 
+    // Every directory that has been used.
+    std::vector<std::string> directories() const {
+        const std::lock_guard lock(mutex_);
+        std::vector<std::string> used;
+        for (const auto& [directory, delay_us] : delays_) used.push_back(directory);
+        return used;
+    }
+
+    // Replaces the file system on which file_system_for() builds.
+    void rebase(std::shared_ptr<FileSystem> files) {
+        const std::lock_guard lock(mutex_);
+        files_ = std::move(files);
+    }
+
     void fence(const std::string& directory) const {
         for (const auto& disk : all())
             if (disk->directory() == directory) disk->fence();
@@ -64,7 +78,7 @@ private:
         return delays_.try_emplace(directory, std::make_shared<InjectedDelay>(0U)).first->second;
     }
 
-    const std::shared_ptr<FileSystem> files_;
+    std::shared_ptr<FileSystem> files_;
     const replication::SlowDiskOptions options_;
     const std::shared_ptr<WriteLanes> lanes_ = std::make_shared<WriteLanes>();
     mutable std::mutex mutex_{};

@@ -9,6 +9,7 @@
 #include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/ring/membership/member_table.hpp>
 #include <kvilt/detail/ring/membership/members_file.hpp>
+#include <kvilt/detail/ring/open/ring_directory.hpp>
 #include <kvilt/env/file_system.hpp>
 
 #include <algorithm>
@@ -18,16 +19,16 @@
 
 namespace kvilt::cluster {
 
-// Holds one absolute path per node. The file system must outlive this object.
+// Holds one absolute path per node. The RingDirectory must outlive this object.
 class NodeDirectories {
 public:
     NodeDirectories() = default; // for in-memory rings
-    // `ring` is the identity in the store directory's manifest, or 0 if there is no manifest.
-    NodeDirectories(FileSystem& files, std::string store, std::uint64_t ring)
-        : files_(&files), store_(std::move(store)), ring_(ring) {}
+    explicit NodeDirectories(const RingDirectory& root) : root_(&root), store_(root.path()) {}
 
     const std::string& of(NodeId node) const noexcept { return paths_[node.number]; }
-    engine::NodeOwner owner(NodeId node) const { return {*files_, store_, ring_, of(node)}; }
+    // See engine::NodeOwner.
+    KVILT_DECL Result<void> check_owner(NodeId node) const;
+    KVILT_DECL Result<void> claim(NodeId node) const;
     const std::vector<std::string>& all() const noexcept { return paths_; }
     // In the member table, "./" stands for the store's directory.
     KVILT_DECL std::string path_of(NodeId node, const NodeSpec& spec) const;
@@ -55,16 +56,19 @@ public:
         for (bool again = true; std::exchange(again, false);) {
             follow(placement);
             for (const std::string& directory : paths_) {
-                const auto table = MembersFile::for_departed_node(*files_, directory, store_).read();
-                if (!table || !*table || !placement.accepts(**table)) continue;
-                if ((*table)->version <= placement.members_version()) continue;
-                placement.adopt(**table);
-                found = directory + "/" + MembersFile::name_of(**table);
+                const auto table = table_left_in(directory);
+                if (!table || !placement.accepts(*table)) continue;
+                if (table->version <= placement.members_version()) continue;
+                placement.adopt(*table);
+                found = directory + "/" + MembersFile::name_of(*table);
                 again = true;
             }
         }
         return found;
     }
+
+    // Returns the member table that a departed node has left in `directory`.
+    KVILT_DECL std::optional<MemberTable> table_left_in(const std::string& directory) const;
 
     // A restored backup has all nodes below the store's directory and no members file. Its table still names the
     // original directories, which may be in use, so the restored ones take precedence.
@@ -100,9 +104,8 @@ public:
     KVILT_DECL Result<void> remove_files(NodeId node, const MemberTable& table) const;
 
 private:
-    FileSystem* files_ = nullptr;
+    const RingDirectory* root_ = nullptr;
     std::string store_{}; // the store's own directory
-    std::uint64_t ring_ = 0;
     std::vector<std::string> paths_{};
 };
 

@@ -11,16 +11,15 @@ KVILT_DECL std::string NodeDirectories::path_of(NodeId node, const NodeSpec& spe
 }
 
 KVILT_DECL std::string NodeDirectories::stored_path(const std::string& given) const {
-    std::string path = files_->absolute(given);
+    std::string path = root_->disk().environment.files->absolute(given);
     const bool below = is_within(path, store_) && path.size() > store_.size() + 1;
     return below ? "." + path.substr(store_.size()) : path;
 }
 
 KVILT_DECL NodeList NodeDirectories::with_stored_paths(const NodeList& given) const {
     std::vector<NodeSpec> nodes(given.begin(), given.end());
-    const bool is_restored = files_->exists(store_ + "/" + kvilt::detail::restored_name).value_or(false);
     for (NodeSpec& node : nodes)
-        if (!node.directory.empty()) node.directory = is_restored ? "" : stored_path(node.directory);
+        if (!node.directory.empty()) node.directory = root_->is_restored() ? "" : stored_path(node.directory);
     return NodeList(std::move(nodes));
 }
 
@@ -36,14 +35,32 @@ KVILT_DECL void NodeDirectories::prefer_nodes_below(MemberTable& table) const {
     }
 }
 
+KVILT_DECL Result<void> NodeDirectories::check_owner(NodeId node) const {
+    KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+    return root_->owner_of(*files, of(node)).check();
+}
+
+KVILT_DECL Result<void> NodeDirectories::claim(NodeId node) const {
+    KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+    return root_->owner_of(*files, of(node)).claim();
+}
+
+KVILT_DECL std::optional<MemberTable> NodeDirectories::table_left_in(const std::string& directory) const {
+    const auto files = root_->files_at(directory);
+    if (!files) return std::nullopt;
+    return MembersFile::for_departed_node(**files, directory, store_).read().value_or(std::nullopt);
+}
+
 KVILT_DECL bool NodeDirectories::has_manifest(const std::string& directory) const {
-    return engine::Manifest::exists(*files_, directory).value_or(false);
+    const auto files = root_->files_at(directory);
+    return files && engine::Manifest::exists(**files, directory).value_or(false);
 }
 
 KVILT_DECL Result<bool> NodeDirectories::is_free(NodeId node) const {
-    KVILT_TRY_ASSIGN(there, files_->exists(of(node)));
+    KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+    KVILT_TRY_ASSIGN(there, files->exists(of(node)));
     if (!there) return true;
-    KVILT_TRY_ASSIGN(names, files_->list(of(node)));
+    KVILT_TRY_ASSIGN(names, files->list(of(node)));
     return std::all_of(names.begin(), names.end(), [](const std::string& name) {
         return MembersFile::matches_file_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
                name == "LOCK" ||     // left in an empty directory by a failed open
@@ -52,11 +69,13 @@ KVILT_DECL Result<bool> NodeDirectories::is_free(NodeId node) const {
 }
 
 KVILT_DECL Result<void> NodeDirectories::check_parent(NodeId node) const {
-    std::string path = of(node);
+    // A lost store directory is created again together with its first node.
+    std::string path = root_->failure() && of(node) == path_of(node, {}) ? store_ : of(node);
     while (path.size() > 1 && path.back() == '/') path.pop_back();
     const std::string parent = path.substr(0, path.find_last_of('/') + 1);
     if (parent.size() <= 1) return {};
-    KVILT_TRY_ASSIGN(there, files_->exists(parent.substr(0, parent.size() - 1)));
+    KVILT_TRY_ASSIGN(files, root_->files_at(parent.substr(0, parent.size() - 1)));
+    KVILT_TRY_ASSIGN(there, files->exists(parent.substr(0, parent.size() - 1)));
     if (there) return {};
     return failure(Errc::not_found, "prepare node",
                    parent + " does not exist: mount the disk or create the directory first");
@@ -64,35 +83,41 @@ KVILT_DECL Result<void> NodeDirectories::check_parent(NodeId node) const {
 
 KVILT_DECL Result<void> NodeDirectories::create(NodeId node) const {
     KVILT_TRY(check_parent(node));
-    if (!files_->status(store_) || files_->status(of(node))) return {}; // the engine needs no help
-    return engine::StorePermissions(*files_, store_).create_directory(*files_, of(node));
+    KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+    auto permissions = root_->permissions();
+    if (!permissions || files->status(of(node))) return {}; // the engine needs no help
+    return permissions->create_directory(*files, of(node));
 }
 
 KVILT_DECL bool NodeDirectories::holds_other_store(NodeId node) const {
-    const auto manifest = engine::Manifest::read({.files = files_}, of(node));
+    const auto files = root_->files_at(of(node));
+    if (!files) return false;
+    const auto manifest = engine::Manifest::read({.files = files->get()}, of(node));
     return manifest && engine::has_format(manifest->state().formats, "partition") &&
            !engine::has_format(manifest->state().formats, "replication");
 }
 
 KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node) const {
-    KVILT_TRY_ASSIGN(there, files_->exists(of(node)));
+    KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+    KVILT_TRY_ASSIGN(there, files->exists(of(node)));
     if (!there) return {};
-    KVILT_TRY(owner(node).check());
-    KVILT_TRY(engine::Manifest::check_not_foreign(*files_, of(node)));
+    KVILT_TRY(check_owner(node));
+    KVILT_TRY(engine::Manifest::check_not_foreign(*files, of(node)));
     if (holds_other_store(node))
         return failure(Errc::exists, "prepare node", of(node) + " holds another store: move it elsewhere");
     // Other failures to lock are ignored: on a full disk, the lock file may not fit until these files are gone.
-    const auto lock = files_->lock(of(node), LockMode::exclusive);
+    const auto lock = files->lock(of(node), LockMode::exclusive);
     if (!lock && lock.error() == Errc::locked) return std::unexpected(lock.error());
-    KVILT_TRY_ASSIGN(names, engine::list_store_files(*files_, of(node)));
-    for (const std::string& name : names) KVILT_TRY(files_->remove(of(node) + "/" + name));
+    KVILT_TRY_ASSIGN(names, engine::list_store_files(*files, of(node)));
+    for (const std::string& name : names) KVILT_TRY(files->remove(of(node) + "/" + name));
     return {};
 }
 
 KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node, const MemberTable& table) const {
     KVILT_TRY(remove_files(node));
     if (table.members[node.number].spec.directory.empty()) return {};
-    return MembersFile::for_departed_node(*files_, of(node), store_).write(table);
+    KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+    return MembersFile::for_departed_node(*files, of(node), store_).write(table);
 }
 
 KVILT_DECL Result<void> probe_directory(FileSystem& files, const std::string& directory) {

@@ -33,15 +33,11 @@ public:
     FileSystem& files() const noexcept
         requires P::on_disk
     {
-        return *disk_.environment.files;
+        return *root_->disk().environment.files;
     }
 
-    // The store's own directory, which holds the ring's manifest.
-    const engine::StoreDirectory& disk() const noexcept
-        requires P::on_disk
-    {
-        return disk_;
-    }
+    // The store's own directory. Only for rings on disk.
+    const RingDirectory& root() const noexcept { return *root_; }
 
     // Returns whether the ring can open with a node marked down after this error. A new ring needs all of its nodes.
     bool can_go_on_without(const Error& why) const noexcept {
@@ -61,28 +57,24 @@ public:
         return count;
     }
 
-    // Call once all nodes of a new store have started.
-    Result<void> create_manifest() {
+    // Call once the nodes have started. Writes whatever the store's directory lacks.
+    Result<void> update_root([[maybe_unused]] const MemberTable& table) {
         if constexpr (P::on_disk) {
-            if (disk_.manifest) return {};
             engine::Formats formats = options_.formats;
             // destroy() needs the number of nodes, which not every partition layout states.
             formats.emplace_back(engine::node_format, "nodes/" + std::to_string(directories_.all().size()));
-            auto made = engine::Manifest::create(disk_.environment, disk_.directory, {.formats = std::move(formats)});
-            if (!made) return std::unexpected(std::move(made).error());
-            disk_.manifest = std::move(*made);
+            KVILT_TRY(root_->create_manifest(std::move(formats), ring_identity_->ring_id(), all_nodes_opened_));
+            if (table.version > (root_->members() ? root_->members()->version : 0))
+                (void)save_members(table); // on failure, the next open finds the table in the nodes again
             ring_exists_ = true;
         }
         return {};
     }
 
-    // Makes the engines that are opened from now on use isolated disks.
-    Result<std::shared_ptr<NodeDisks>> isolate_disks(const replication::SlowDiskOptions& options)
-        requires P::on_disk
-    {
-        KVILT_TRY_ASSIGN(shared, files().open_directory(disk_.directory));
-        return disks_ = std::make_shared<NodeDisks>(std::move(shared), options);
-    }
+    // Null unless the ring isolates its disks.
+    const std::shared_ptr<NodeDisks>& isolated_disks() const noexcept { return disks_; }
+    // Call once the nodes are running. From then on, the supervisor alone watches the disks.
+    void end_watch() noexcept { watch_.reset(); }
     // Fails while a stuck call may still change the node's files.
     Result<void> check_not_hung(NodeId node) const {
         if constexpr (P::Threads::many && P::on_disk)
@@ -92,19 +84,12 @@ public:
 
     // Whether the ring's manifest records that values may have TTLs.
     bool has_ttl_marker() const noexcept {
-        if constexpr (P::on_disk)
-            return disk_.manifest && (engine::has_format(disk_.manifest->state().formats, engine::expiry_format) ||
-                                      engine::is_expiring_lww(disk_.manifest->state().formats));
+        if constexpr (P::on_disk) return root_->has_ttl_marker();
         return false;
     }
     // Durably marks the ring's manifest, so that releases that would ignore its deadlines refuse to open it.
     Result<void> add_ttl_marker() {
-        if constexpr (P::on_disk) {
-            if (has_ttl_marker()) return {};
-            engine::ManifestState marked = disk_.manifest->state();
-            if (!engine::mark_expiring_lww(marked.formats)) marked.formats.emplace_back(engine::expiry_format, "1");
-            return disk_.manifest->rewrite(std::move(marked));
-        }
+        if constexpr (P::on_disk) return root_->add_ttl_marker();
         return {};
     }
 
@@ -118,15 +103,15 @@ public:
         if constexpr (P::on_disk) {
             KVILT_TRY(check_not_hung(node));
             if (fresh && ring_exists_) KVILT_TRY(directories_.create(node));
-            KVILT_TRY(directories_.owner(node).check());
-            Environment environment = disk_.environment;
+            KVILT_TRY(directories_.check_owner(node));
+            Environment environment = root_->disk().environment;
             KVILT_TRY_ASSIGN(isolated, isolated_file_system(node));
             if (isolated != nullptr) environment.files = isolated.get(); // the engine opens a file system of its own
             auto engine = Engine::open(options, directory_of(node), environment);
             if (!engine && engine.error() == Errc::full &&
-                kvilt::detail::remove_own(files(), directory_of(node) + "/ballast"))
+                kvilt::detail::remove_own(*environment.files, directory_of(node) + "/ballast"))
                 engine = Engine::open(options, directory_of(node), environment); // after a crash on a full disk
-            if (engine && fresh) KVILT_TRY(directories_.owner(node).claim());
+            if (engine && fresh) KVILT_TRY(directories_.claim(node));
             if (!engine && !fresh && engine.error() == Errc::not_found)
                 return failure(Errc::not_found, "open node",
                                directory_of(node) + " contains no data for node " + std::to_string(node.number) +
@@ -158,7 +143,7 @@ public:
         const std::string path = directory_of(node) + subdirectory;
         if (disk->status(directory_of(node)) && !disk->status(path))
             KVILT_TRY(engine::StorePermissions(*disk, directory_of(node)).create_directory(*disk, path));
-        Environment environment = disk_.environment;
+        Environment environment = root_->disk().environment;
         environment.files = disk.get();
         return Engine::open(options, path, environment);
     }
@@ -177,7 +162,7 @@ public:
         if (!is_complete) return std::unexpected(incomplete_error(node));
         KVILT_TRY(ring_identity_->load(node, engine, directory_of(node)));
         KVILT_TRY(ring_identity_->check_current(node));
-        return directories_.owner(node).claim();
+        return directories_.claim(node);
     }
 
     // While the returned guard exists, full or damaged nodes still write their metadata, using reserved space if
@@ -205,7 +190,7 @@ public:
 
     // Records the table in the store's own directory.
     Result<void> save_members(const MemberTable& table) const {
-        if constexpr (P::on_disk) return MembersFile(files(), disk_.directory).write(table);
+        if constexpr (P::on_disk) return root_->save_members(table);
         return {};
     }
 
@@ -236,10 +221,8 @@ protected:
 
     NodeEngines(const engine::OptionsOf<P>& options, const std::string& directory, const Environment& environment)
         requires P::on_disk
-        : options_(options), environment_(environment) {
-        disk_.environment = environment;
-        disk_.directory = directory;
-    }
+        : options_(options), environment_(environment), root_(std::make_shared<RingDirectory>(directory, environment)),
+          directories_(*root_) {}
 
     Result<void> check_free(NodeId node, const NodeSpec& spec, const PlacementBase& placement) const {
         if (const NodeId other = directories_.neighbour(node, placement); other != no_node)
@@ -248,7 +231,7 @@ protected:
                                " overlap: choose another directory");
         KVILT_TRY(directories_.check_parent(node));
         KVILT_TRY_ASSIGN(free, directories_.is_free(node));
-        if (free) return directories_.owner(node).check();
+        if (free) return directories_.check_owner(node);
         bool left_over = spec.directory.empty() && !placement.is_member(node); // no one else uses this name
         if (!left_over)
             if (const auto engine = open_engine(node, false))
@@ -285,6 +268,40 @@ protected:
         return std::unexpected(std::move(why));
     }
 
+    // Without the store's directory, a minority of the nodes may be disks that were replaced long ago. And only the
+    // locks of a majority show that a locked node is held by a stuck call, and not by a ring that is running.
+    Result<void> check_enough_open(const PlacementBase& placement) {
+        std::size_t members = 0, open = 0;
+        const Error* locked = nullptr;
+        for (std::uint32_t node = 0; node < engines_.size(); ++node) {
+            if (!placement.is_member(NodeId{node})) continue;
+            ++members;
+            open += engines_[node] != nullptr;
+            if (engines_[node] == nullptr && *down_reason_[node] == Errc::locked) locked = &*down_reason_[node];
+        }
+        all_nodes_opened_ = open == members;
+        if (locked != nullptr && 2 * open <= members) return std::unexpected(*locked);
+        KVILT_TRY(check_any_open(placement));
+        if (!root_->failure() || root_->manifest() || 2 * open >= members) return {};
+        Error why = *root_->failure();
+        why.subject += ", and only " + std::to_string(open) + " of the ring's " + std::to_string(members) +
+                       " nodes can be opened, so their data may be stale: mount the other disks or, if they are lost, "
+                       "create " +
+                       root_->path() + " as an empty directory";
+        return std::unexpected(std::move(why));
+    }
+
+    // Keeps the node down, or returns `why` if the ring cannot open without it.
+    Result<void> go_on_without(NodeId node, Error why) {
+        const bool may_be_stuck = why == Errc::locked && ring_exists_ && disks_ != nullptr;
+        if (!may_be_stuck && !can_go_on_without(why)) return std::unexpected(std::move(why));
+        down_reason_[node.number] = std::move(why);
+        engines_[node.number].reset();
+        if constexpr (P::Threads::many && P::on_disk)
+            if (watch_ != nullptr) watch_->discount(directory_of(node));
+        return {};
+    }
+
     Result<void> open_all(const PlacementBase& placement) {
         std::size_t members = 0;
         for (std::uint32_t node = 0; node < placement.nodes(); ++node) members += placement.is_member(NodeId{node});
@@ -299,7 +316,10 @@ protected:
         engines_.resize(std::max<std::size_t>(engines_.size(), placement.nodes()));
         down_reason_.resize(engines_.size());
         for (const NodeId node : nodes) engines_[node.number].reset(); // two nodes may swap directories
-        const auto open_one = [&](std::size_t number) { return open_node(nodes[number], placement); };
+        const auto open_one = [&](std::size_t number) {
+            const Result<void> opened = open_node(nodes[number], placement);
+            return opened ? opened : go_on_without(nodes[number], opened.error());
+        };
         for (Result<void>& begun : in_parallel(environment_.executor, nodes.size(), open_one))
             KVILT_TRY(std::move(begun));
         return {};
@@ -309,7 +329,9 @@ protected:
         ring_identity_->grow(engines_.size());
         for (std::uint32_t node = 0; node < engines_.size(); ++node)
             if (engines_[node] != nullptr)
-                KVILT_TRY(ring_identity_->load(NodeId{node}, *engines_[node], directory_of(NodeId{node})));
+                if (auto loaded = ring_identity_->load(NodeId{node}, *engines_[node], directory_of(NodeId{node}));
+                    !loaded)
+                    KVILT_TRY(go_on_without(NodeId{node}, std::move(loaded).error()));
         return {};
     }
 
@@ -327,21 +349,20 @@ protected:
             if (engine != nullptr) ring_identity_->assign_ring_id(*environment_.random);
         for (std::uint32_t node = 0; node < engines_.size(); ++node) {
             if (engines_[node] == nullptr) continue;
-            Result<void> written = directories_.owner(NodeId{node}).claim();
+            Result<void> written = directories_.claim(NodeId{node});
             if (written) written = ring_identity_->write_generation(NodeId{node}, *engines_[node]);
-            if (written) continue;
-            if (!can_go_on_without(written.error())) return written;
-            down_reason_[node] = std::move(written).error(); // a node whose disk is full is down
-            engines_[node].reset();
+            if (!written) KVILT_TRY(go_on_without(NodeId{node}, std::move(written).error()));
         }
         return {};
     }
 
     engine::OptionsOf<P> options_;
     Environment environment_;
-    [[no_unique_address]] engine::StoreDirectoryOf<P> disk_{};
+    std::shared_ptr<RingDirectory> root_{}; // null for in-memory rings
     NodeDirectories directories_{};
     std::shared_ptr<NodeDisks> disks_{}; // null unless the ring isolates its disks
+    std::shared_ptr<DiskWatch> watch_{}; // set while such a ring opens
+    bool all_nodes_opened_ = false;
     std::shared_ptr<engine::ReserveUsers> reserve_users_ = std::make_shared<engine::ReserveUsers>(0U);
     std::string departed_members_file_{};         // see NodeDirectories::follow_departed_nodes
     bool ring_exists_ = false;                    // the ring is not new
@@ -368,20 +389,13 @@ private:
             down_reason_[node.number] = Error{Errc::not_found, 0, "open node", "the node has left the ring"};
             return {};
         }
-        auto engine = open_engine(node, !ring_exists_);
-        if (!engine) {
-            if (!can_go_on_without(engine.error())) return std::unexpected(std::move(engine).error());
-            down_reason_[node.number] = std::move(engine).error();
-            return {};
-        }
-        NodeMetadata<P> metadata(**engine);
+        KVILT_TRY_ASSIGN(engine, open_engine(node, !ring_exists_));
+        NodeMetadata<P> metadata(*engine);
         if (!ring_exists_) KVILT_TRY(metadata.set_complete()); // a new ring has no data to miss
         KVILT_TRY_ASSIGN(is_complete, metadata.is_complete());
-        if constexpr (P::tables && P::durable) flush_short_runs(**engine);
-        if (is_complete)
-            engines_[node.number] = std::move(*engine);
-        else
-            down_reason_[node.number] = incomplete_error(node);
+        if constexpr (P::tables && P::durable) flush_short_runs(*engine);
+        if (!is_complete) return std::unexpected(incomplete_error(node));
+        engines_[node.number] = std::move(engine);
         return {};
     }
 

@@ -47,10 +47,11 @@ public:
         KVILT_TRY(start_nodes());
         cluster_.scheduler().doubt_unsettled_nodes();
         if (may_lack_quorum) KVILT_TRY(cluster_.scheduler().repair_at_open());
-        KVILT_TRY(opener_.create_manifest());
-        if (marks_first_ttl<C> && cluster_.ttl_state().in_use()) KVILT_TRY(opener_.add_ttl_marker());
+        KVILT_TRY(opener_.update_root(nodes_.placement().members()));
+        if (marks_first_ttl<C> && cluster_.ttl_state().in_use()) (void)opener_.add_ttl_marker(); // the nodes have it
         (void)share_generations(); // a node that misses them learns them later
         deliver_hints_after_opening();
+        opener_.end_watch();
         if constexpr (members_can_change<Ring>) // if a source is down, the moves complete when the change is resumed
             (void)cluster_.members().complete_moves([](const auto&, std::size_t) {});
         if constexpr (copies_can_change<Ring>) KVILT_TRY(MemberChanges<Ring>(cluster_).change_replication_factor());
@@ -237,12 +238,9 @@ public:
 private:
     Result<void> isolate_disks() {
         if constexpr (isolates_disks<Ring>) {
-            if (!cluster_.environment().executor->dedicates_threads()) return {};
-            replication::SlowDiskOptions options;
-            if constexpr (requires { cluster_.options().replication.slow_disks; })
-                options = cluster_.options().replication.slow_disks;
-            KVILT_TRY_ASSIGN(disks, opener_.isolate_disks(options));
-            KVILT_TRY(nodes_.isolate(std::move(disks), *cluster_.environment().executor, options));
+            if (opener_.isolated_disks() == nullptr) return {};
+            const auto options = cluster::slow_disk_options_of<Ring>(cluster_.options());
+            KVILT_TRY(nodes_.isolate(opener_.isolated_disks(), *cluster_.environment().executor, options));
         }
         return {};
     }

@@ -20,34 +20,30 @@
 
 namespace kvilt::cluster {
 
-// Like engine::open_store_directory(), but accepts a ring that was created with other nodes or another replication
+// Like engine::compare_formats(), but accepts a ring that was created with other nodes or another replication
 // factor. If the user lists no nodes, `partition` and the formats in `options` are set to the ring's initial nodes,
 // because the default node list depends on the replication factor.
 template <class Ring>
-Result<bool> open_ring_directory(engine::StoreDirectory& disk, engine::OptionsOf<typename Ring::P>& options,
-                                 typename Ring::Partition::Options& partition) {
-    Result<bool> known = engine::open_store_directory(disk, options);
+Result<void> compare_ring_formats(const RingDirectory& root, engine::OptionsOf<typename Ring::P>& options,
+                                  typename Ring::Partition::Options& partition) {
     if constexpr (copies_can_change<Ring>) {
-        if (known || !disk.manifest) return known;
         constexpr const char* layout = "partition layout";
         for (auto& [slot, format] : options.formats)
-            for (const auto& [stored_slot, stored] : disk.manifest->state().formats)
-                if (slot == layout && stored_slot == layout)
+            for (const auto& [stored_slot, stored] : root.manifest()->formats)
+                if (slot == layout && stored_slot == layout && stored != format)
                     if (auto nodes = Ring::Partition::Map::nodes_of(stored)) {
                         if (nodes->size() != partition.nodes.size() && !partition.nodes.empty())
                             return failure(Errc::incompatible, "open store",
-                                           disk.directory + " was created with " + std::to_string(nodes->size()) +
+                                           root.path() + " was created with " + std::to_string(nodes->size()) +
                                                " nodes, but the options list " +
                                                std::to_string(partition.nodes.size()) +
                                                ": omit .nodes, and add nodes with join() while the store is open");
-                        if (!partition.nodes.empty()) return known;
+                        if (!partition.nodes.empty()) continue;
                         partition.nodes = std::move(*nodes);
                         format = stored;
                     }
-        KVILT_TRY(engine::compare_formats(disk, options.formats));
-        return true;
     }
-    return known;
+    return engine::compare_formats(root.path(), root.manifest()->formats, options.formats);
 }
 
 // Returns the placement that the partition policy computed when the ring was created with `copies` replicas.
@@ -56,6 +52,12 @@ typename Ring::Placement initial_placement(const NodeList& nodes, std::size_t co
     typename Ring::Partition::Options partition;
     partition.nodes = nodes;
     return {typename Ring::Partition::Map(partition, copies), copies};
+}
+
+template <class Ring>
+replication::SlowDiskOptions slow_disk_options_of(const ClusterOptions<Ring>& options) {
+    if constexpr (requires { options.replication.slow_disks; }) return options.replication.slow_disks;
+    return {};
 }
 
 // The store's directory holds a lock file and a manifest with the file formats and the partition layout. The manifest
@@ -70,17 +72,30 @@ public:
 
     // `where` is empty for in-memory rings, and otherwise the store's directory and its Environment.
     template <class... Where>
-    explicit NodeOpener(const ClusterOptions<Ring>& options, const Where&... where) : Base(options.engine, where...) {}
+    explicit NodeOpener(const ClusterOptions<Ring>& options, const Where&... where) : Base(options.engine, where...) {
+        if constexpr (isolates_disks<Ring>) {
+            Executor& executor = *this->environment_.executor;
+            if (!executor.dedicates_threads()) return;
+            constexpr std::size_t copies = Ring::Replication::replication_factor;
+            const replication::SlowDiskOptions slow_disks = cluster::slow_disk_options_of<Ring>(options);
+            this->disks_ = root_->isolate(slow_disks);
+            this->watch_ = std::make_shared<DiskWatch>(
+                this->disks_, executor, copies == 1 ? DiskWatch::indispensable : std::min(copies - 1, copies / 2 + 1),
+                slow_disks.disk_timeout);
+        }
+    }
 
-    // Call first. May set `partition` to the ring's initial nodes: see open_ring_directory().
+    // Call first. May set `partition` to the ring's initial nodes: see compare_ring_formats().
     Result<void> open_directory(typename Ring::Partition::Options& partition) {
         if constexpr (P::on_disk) {
             options_.formats.emplace_back(engine::expiry_format, "1"); // accepted here, but recorded only on first use
-            KVILT_TRY_ASSIGN(known, open_ring_directory<Ring>(disk_, options_, partition));
+            KVILT_TRY(root_->open({options_.formats, options_.create, options_.error_if_exists, options_.read_only,
+                                   options_.lock_wait_us},
+                                  partition.nodes));
+            if (root_->manifest()) KVILT_TRY(compare_ring_formats<Ring>(*root_, options_, partition));
             options_.formats.pop_back();
-            directories_ = NodeDirectories(this->files(), disk_.directory, known ? disk_.manifest->identity() : 0);
             partition.nodes = directories_.with_stored_paths(partition.nodes);
-            ring_exists_ = known;
+            ring_exists_ = root_->manifest() || root_->failure();
         }
         return {};
     }
@@ -91,18 +106,21 @@ public:
         initial_nodes_ = placement.nodes();
         if constexpr (P::on_disk) {
             if constexpr (members_can_change<Ring>) {
-                KVILT_TRY_ASSIGN(table, MembersFile(this->files(), disk_.directory).read());
+                const std::optional<MemberTable>& table = root_->members();
                 if (table) KVILT_TRY(adopt(placement, *table));
-                has_members_file_ = table.has_value();
-                if (!table && !ring_exists_) departed_members_file_ = directories_.follow_departed_nodes(placement);
+                if (!table && !root_->manifest())
+                    departed_members_file_ = directories_.follow_departed_nodes(placement);
             }
             directories_.follow(placement);
             ring_exists_ = ring_exists_ || !departed_members_file_.empty() || this->any_node_has_data();
-            if (ring_exists_ && options_.error_if_exists) return engine::store_exists(disk_.directory);
+            if (ring_exists_ && options_.error_if_exists) return engine::store_exists(root_->path());
+            if (ring_exists_ && !root_->manifest()) root_->set_substitute();
+            if (!ring_exists_ && this->watch_ != nullptr) this->watch_->wait_for_all();
         }
         KVILT_TRY(this->open_all(placement));
         if constexpr (P::on_disk) {
             if constexpr (members_can_change<Ring>) KVILT_TRY(find_latest_members(placement));
+            KVILT_TRY(this->check_enough_open(placement));
             KVILT_TRY(check_identities(placement));
         }
         return this->check_any_open(placement);
@@ -147,11 +165,11 @@ public:
 private:
     using Base::departed_members_file_;
     using Base::directories_;
-    using Base::disk_;
     using Base::engines_;
     using Base::options_;
     using Base::ring_exists_;
     using Base::ring_identity_;
+    using Base::root_;
 
     static constexpr std::size_t written_copies = [] {
         if constexpr (requires { Ring::Replication::writes; })
@@ -162,7 +180,7 @@ private:
 
     Result<void> adopt(Placement& placement, const MemberTable& table) const {
         if (!copies_can_change<Ring> && table.copies != placement.copies())
-            return RingIdentity::refuse_copies(disk_.directory, table.copies, placement.copies());
+            return RingIdentity::refuse_copies(root_->path(), table.copies, placement.copies());
         if (!placement.accepts(table))
             return failure(Errc::incompatible, "open store",
                            "the stored membership history does not match this ring's configuration: open the store "
@@ -171,14 +189,26 @@ private:
         return {};
     }
 
+    // Returns the table that the node has stored or, if it turns out to have left the ring, has left behind.
+    Result<std::optional<MemberTable>> table_at(NodeId node, const Placement& placement) {
+        if (engines_[node.number] != nullptr) {
+            auto table = read_member_table(NodeMetadata<P>(*engines_[node.number]));
+            if (table) return table;
+            KVILT_TRY(this->go_on_without(node, std::move(table).error()));
+        } else if (placement.is_member(node) && *this->down_reason(node) == Errc::not_found) {
+            auto table = directories_.table_left_in(this->directory_of(node));
+            if (table && placement.accepts(*table)) return table;
+        }
+        return std::nullopt;
+    }
+
     // The members file may be missing, or older than the tables that the nodes have recorded.
     Result<void> find_latest_members(Placement& placement) {
         for (std::size_t checked = 0; checked < engines_.size();) {
             const std::size_t node = checked++;
-            if (engines_[node] == nullptr) continue;
-            KVILT_TRY_ASSIGN(table, read_member_table(NodeMetadata<P>(*engines_[node])));
+            KVILT_TRY_ASSIGN(table, table_at(NodeId{static_cast<std::uint32_t>(node)}, placement));
             if (!table || table->version <= placement.members_version()) continue;
-            if (!has_members_file_) directories_.prefer_nodes_below(*table);
+            if (!root_->members() && !root_->is_dispensable()) directories_.prefer_nodes_below(*table);
             KVILT_TRY(adopt(placement, *table));
             const std::vector<std::string> before = directories_.all();
             directories_.follow(placement);
@@ -190,8 +220,6 @@ private:
             KVILT_TRY(this->open_nodes(changed, placement));
             checked = 0; // another node may have a newer table
         }
-        if (!has_members_file_ && placement.members_version() != 0)
-            (void)this->save_members(placement.members()); // on failure, the next open repeats this search
         return {};
     }
 
@@ -212,7 +240,6 @@ private:
     }
 
     std::size_t initial_nodes_ = 0;
-    bool has_members_file_ = false;
 };
 
 } // namespace kvilt::cluster

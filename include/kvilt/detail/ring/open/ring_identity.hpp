@@ -140,6 +140,7 @@ public:
                 " is older than the other nodes expect, as if it had been restored from a backup: " + advice);
     }
 
+    std::uint64_t ring_id() const noexcept { return current_.ring; }
     void assign_ring_id(Random& random) {
         if (current_.ring == 0) current_.ring = random.next() | 1;
     }

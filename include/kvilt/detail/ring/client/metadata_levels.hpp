@@ -1,0 +1,36 @@
+// The consistency levels at which a ring reads and writes its catalogue, whatever its default level is.
+// docs/decisions/0087-no-disk-is-special.md
+#pragma once
+
+#include <kvilt/core/consistency_level.hpp>
+#include <kvilt/replication/concept.hpp>
+
+namespace kvilt::cluster {
+
+// A stale row harms one reader, but a stale catalogue entry that is written back makes rows unreadable for good.
+struct MetadataLevels {
+    ConsistencyLevel read = ConsistencyLevel::standard;
+    ConsistencyLevel write = ConsistencyLevel::standard;
+    // Whether to try ConsistencyLevel::all first.
+    bool reads_try_all = false;
+    bool writes_try_all = false;
+
+    template <class Ring>
+    static constexpr MetadataLevels of(bool all_replicas_are_alive) noexcept {
+        using R = typename Ring::Replication;
+        constexpr bool reads_see_writes = R::provides.has(Capability::reads_see_writes);
+        // Releases before 0.16.0, and fallback nodes, may have left the latest entry on a single replica.
+        MetadataLevels levels{.reads_try_all = all_replicas_are_alive && !reads_see_writes && !Ring::has_leader};
+        if constexpr (R::replication_factor < 3 || sites_of<R> > 1) {
+            levels.writes_try_all = all_replicas_are_alive; // a quorum would make every disk or site indispensable
+        } else {
+            if (!reads_see_writes) levels.read = ConsistencyLevel::quorum;
+            levels.write = ConsistencyLevel::quorum;
+            if constexpr (!Ring::has_leader) // R may rely on a larger W
+                if (2 * R::writes > R::replication_factor) levels.write = ConsistencyLevel::standard;
+        }
+        return levels;
+    }
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,91 @@
+// The directory that is passed to a ring's open(). The ring can do without it.
+// docs/decisions/0087-no-disk-is-special.md
+#pragma once
+
+#include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/engine/node_owner.hpp>
+#include <kvilt/detail/engine/store_directory.hpp>
+#include <kvilt/detail/ring/membership/members_file.hpp>
+#include <kvilt/detail/ring/open/disk_watch.hpp>
+
+namespace kvilt::cluster {
+
+// The directory holds a lock, a manifest with the formats and the TTL marker, and the member table. So does every node.
+//
+// 1. The ring does without the directory only if a node shows that the ring exists.
+// 2. If the ring isolates its disks, every call on the directory has a time limit.
+// 3. A missing directory is created again only once all nodes have opened, because its disk may be unmounted.
+class RingDirectory {
+public:
+    KVILT_DECL RingDirectory(const std::string& directory, const Environment& environment);
+    KVILT_DECL ~RingDirectory();
+
+    // Call before open(). Returns the disks for the nodes.
+    KVILT_DECL std::shared_ptr<NodeDisks> isolate(const replication::SlowDiskOptions& options);
+
+    // Locks and reads the directory. `listed` are the nodes in the options. The caller must compare the formats.
+    KVILT_DECL Result<void> open(engine::DirectoryOptions options, const NodeList& listed);
+
+    // Has no manifest, and its file system has no time limit.
+    const engine::StoreDirectory& disk() const noexcept { return disk_; }
+    const std::string& path() const noexcept { return disk_.directory; }
+    // Set if open() had to do without the directory.
+    const std::optional<Error>& failure() const noexcept { return failure_; }
+    // Set by open() if it could read the manifest, and otherwise by create_manifest().
+    const std::optional<engine::ManifestState>& manifest() const noexcept { return manifest_; }
+
+    // What open() found.
+    const std::optional<MemberTable>& members() const noexcept { return members_; }
+    bool is_restored() const noexcept { return is_restored_; }
+    // Whether the options lead to nodes outside the directory.
+    bool is_dispensable() const noexcept { return ring_exists_ && lists_external_node_ && !is_restored_; }
+
+    // Call if the ring turns out to exist although the directory has no manifest.
+    void set_substitute() noexcept { owner_.is_substitute = true; }
+    // `files` must outlive the result.
+    KVILT_DECL engine::NodeOwner owner_of(FileSystem& files, const std::string& node) const;
+    // Returns the file system for calls on a node's directory. Fails while an earlier call on it is stuck.
+    KVILT_DECL Result<std::shared_ptr<FileSystem>> files_at(const std::string& node) const;
+
+    // Gives the directory a manifest if it has none. Can fail only for a new ring. `ring` is the id in the nodes.
+    KVILT_DECL Result<void> create_manifest(engine::Formats formats, std::uint64_t ring, bool all_nodes_opened);
+
+    KVILT_DECL bool has_ttl_marker() const noexcept;
+    // Marks the manifest, so that releases that would ignore the ring's deadlines refuse to open it.
+    KVILT_DECL Result<void> add_ttl_marker();
+
+    // Fails only if the next open() would have no other way to find the nodes.
+    KVILT_DECL Result<void> save_members(const MemberTable& table) const;
+
+    // Returns nothing if the directory cannot be examined, or if its file system has no permissions.
+    KVILT_DECL std::optional<engine::StorePermissions> permissions() const;
+
+    // Calls act() with an environment whose calls on the directory have a time limit.
+    KVILT_DECL Result<void> with_time_limit(kvilt::detail::FunctionRef<Result<void>(const Environment&)> act) const;
+
+private:
+    // Returns whether a listed directory holds a node, or leads to one. Fails if none does and one is unreadable.
+    KVILT_DECL Result<bool> find_any_node(const NodeList& listed);
+    KVILT_DECL Result<void> read(const Environment& environment, const engine::DirectoryOptions& options);
+    KVILT_DECL Result<void> recreate(const Environment& environment);
+
+    std::shared_ptr<FileSystem> files_{}; // holds the directory open, if that was possible
+    engine::StoreDirectory disk_{};
+    std::shared_ptr<NodeDisks> node_disks_{}; // both are null unless the ring isolates its disks
+    std::shared_ptr<NodeDisks> own_disks_{};
+    Duration disk_timeout_{};
+    std::optional<Error> failure_{};
+    std::optional<engine::ManifestState> manifest_{};
+    std::optional<MemberTable> members_{};
+    engine::NodeOwner::KnownStore owner_{};
+    bool lists_external_node_ = false;
+    bool ring_exists_ = false;
+    bool is_restored_ = false;
+    bool is_unfinished_copy_ = false;
+};
+
+} // namespace kvilt::cluster
+
+#ifndef KVILT_SEPARATE_COMPILATION
+#include <kvilt/detail/ring/open/ring_directory.ipp>
+#endif

@@ -1,0 +1,197 @@
+// Definitions for ring_directory.hpp.
+#pragma once
+
+#include <kvilt/detail/ring/open/ring_directory.hpp>
+
+namespace kvilt::cluster {
+
+KVILT_DECL RingDirectory::RingDirectory(const std::string& directory, const Environment& environment)
+    : files_(std::shared_ptr<void>(), environment.files) {
+    disk_.environment = environment;
+    disk_.directory = files_->absolute(directory);
+}
+
+KVILT_DECL RingDirectory::~RingDirectory() {
+    if (own_disks_ == nullptr || disk_.lock == nullptr) return;
+    KVILT_TRY_BLOCK {
+        const DiskWatch watch(own_disks_, *disk_.environment.executor, is_dispensable() ? 0 : DiskWatch::indispensable,
+                              disk_timeout_);
+        disk_.lock.reset();
+    }
+    KVILT_CATCH(...) {} // the lock is then released without a time limit
+}
+
+KVILT_DECL std::shared_ptr<NodeDisks> RingDirectory::isolate(const replication::SlowDiskOptions& options) {
+    // A stuck call may outlive the caller's file system. Only a sandbox denies access to "/".
+    if (auto owned = files_->open_directory("/")) files_ = std::move(*owned);
+    disk_timeout_ = options.disk_timeout;
+    own_disks_ = std::make_shared<NodeDisks>(files_, options);
+    return node_disks_ = std::make_shared<NodeDisks>(files_, options);
+}
+
+KVILT_DECL Result<void> RingDirectory::open(engine::DirectoryOptions options, const NodeList& listed) {
+    const Result<bool> found = find_any_node(listed);
+    ring_exists_ = found.value_or(false);
+    const Result<void> opened = with_time_limit([&](const Environment& environment) -> Result<void> {
+        if (!found || *found) {
+            KVILT_TRY_ASSIGN(there, environment.files->exists(path()));
+            if (!there && !found) return std::unexpected(found.error());
+            if (!there) return kvilt::failure(Errc::not_found, "open store", path() + " does not exist");
+        }
+        return read(environment, options);
+    });
+    disk_.environment.files = files_.get();
+    for (const auto& disks : {node_disks_, own_disks_})
+        if (disks != nullptr) disks->rebase(files_);
+    if (opened && !manifest_) KVILT_TRY(found); // the unreadable directory may hold a node
+    ring_exists_ = ring_exists_ || manifest_;
+    if (opened) return {};
+    const Errc code = opened.error().code;
+    const bool is_disk_fault = code == Errc::io || code == Errc::full || code == Errc::not_found ||
+                               code == Errc::read_only || (code == Errc::corruption && !is_unfinished_copy_);
+    if (!ring_exists_ || !is_disk_fault || opened.error().os_code == EACCES) return opened;
+    failure_ = opened.error();
+    return {};
+}
+
+KVILT_DECL Result<bool> RingDirectory::find_any_node(const NodeList& listed) {
+    std::vector<std::string> directories;
+    const NodeList nodes = listed.empty() ? NodeList(std::vector<NodeSpec>(3)) : listed;
+    for (const NodeSpec& node : nodes) {
+        directories.push_back(node.directory.empty() ? path() + "/node-" + std::to_string(directories.size())
+                                                     : files_->absolute(node.directory));
+        lists_external_node_ = lists_external_node_ || !is_within(directories.back(), path());
+        (void)files_at(directories.back()); // so that a DiskWatch knows the alternatives to a hung disk
+    }
+    const auto holds_node = [&](const std::string& directory) -> Result<bool> {
+        KVILT_TRY_ASSIGN(files, files_at(directory));
+        KVILT_TRY_ASSIGN(there, engine::Manifest::exists(*files, directory));
+        return there || MembersFile::for_departed_node(*files, directory, path()).read().value_or(std::nullopt);
+    };
+    Result<bool> found = false;
+    for (const std::string& directory : directories) {
+        Result<bool> here = holds_node(directory);
+        if (here && *here) return true;
+        if (!here && found) found = std::move(here);
+    }
+    return found;
+}
+
+KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, const engine::DirectoryOptions& options) {
+    engine::StoreDirectory disk{.environment = environment, .directory = path()};
+    const Result<bool> known = engine::open_store_directory(disk, options);
+    if (disk.files == nullptr || (!known && known.error() == Errc::locked)) return std::unexpected(known.error());
+    const std::shared_ptr<FileSystem> files = std::move(disk.files);
+    files_ = own_disks_ != nullptr ? static_cast<IsolatedFileSystem&>(*files).underlying() : files;
+    disk_.lock = std::move(disk.lock);
+    if (disk_.lock == nullptr) // a full or read-only disk can still be read
+        if (auto manifest = engine::Manifest::read(disk.environment, path())) disk.manifest = std::move(*manifest);
+    if (disk.manifest) {
+        manifest_ = disk.manifest->state();
+        owner_.is_substitute = manifest_->identity % 2 == 0;
+    } else if (!known) {
+        is_unfinished_copy_ = engine::Manifest::is_marked(
+            kvilt::detail::read_head(*files, engine::Manifest::current_path(path()), 64).value_or(""));
+    }
+    if (!known && !disk.manifest && (known.error() == Errc::incompatible || is_unfinished_copy_)) KVILT_TRY(known);
+    KVILT_TRY_ASSIGN(id, files->identify(path()));
+    owner_.id = id;
+    KVILT_TRY_ASSIGN(is_restored, files->exists(path() + "/" + kvilt::detail::restored_name));
+    is_restored_ = is_restored;
+    KVILT_TRY_ASSIGN(table, MembersFile(*files, path()).read());
+    members_ = std::move(table);
+    if (!disk.manifest || disk_.lock == nullptr) KVILT_TRY(known);
+    return {};
+}
+
+KVILT_DECL engine::NodeOwner RingDirectory::owner_of(FileSystem& files, const std::string& node) const {
+    return {files, path(), manifest_ && owner_.id != FileId() ? manifest_->identity : 0, node, owner_};
+}
+
+KVILT_DECL Result<std::shared_ptr<FileSystem>> RingDirectory::files_at(const std::string& node) const {
+    if (node_disks_ == nullptr) return files_;
+    KVILT_TRY_ASSIGN(isolated, node_disks_->file_system_for(files_->absolute(node)));
+    return std::shared_ptr<FileSystem>(std::move(isolated));
+}
+
+KVILT_DECL Result<void> RingDirectory::create_manifest(engine::Formats formats, std::uint64_t ring,
+                                                       bool all_nodes_opened) {
+    if (manifest_) return {};
+    manifest_.emplace().formats = std::move(formats);
+    // An even identity marks a substitute. It is the same in every run, so that their backups form one series.
+    manifest_->identity = owner_.is_substitute ? (ring | 2) & ~std::uint64_t{1} : disk_.environment.random->next() | 1;
+    if (owner_.is_substitute) {
+        const bool is_missing = failure_ && *failure_ == Errc::not_found;
+        if (!failure_ || *failure_ == Errc::corruption || (is_missing && all_nodes_opened))
+            (void)with_time_limit([&](const Environment& environment) { return recreate(environment); });
+        return {};
+    }
+    KVILT_TRY(with_time_limit([&](const Environment& environment) -> Result<void> {
+        KVILT_TRY(engine::Manifest::create(environment, path(), *manifest_));
+        return {};
+    }));
+    ring_exists_ = true;
+    return {};
+}
+
+KVILT_DECL Result<void> RingDirectory::recreate(const Environment& environment) {
+    FileSystem& files = *environment.files;
+    if (disk_.lock == nullptr) {
+        KVILT_TRY(files.create_directory(path()));
+        KVILT_TRY_ASSIGN(lock, files.lock(path(), LockMode::exclusive));
+        disk_.lock = std::move(lock);
+    }
+    KVILT_TRY_ASSIGN(names, files.list(path()));
+    for (const std::string& name : names) // the damaged manifest may be that of another store
+        if (name.starts_with("log-") || name.starts_with("table-")) return engine::store_exists(path());
+    for (const std::string& name : names)
+        if (name == "CURRENT" || name == engine::manifest_name(1)) KVILT_TRY(files.remove(path() + "/" + name));
+    KVILT_TRY(engine::Manifest::create(environment, path(), *manifest_));
+    return {};
+}
+
+KVILT_DECL bool RingDirectory::has_ttl_marker() const noexcept {
+    return manifest_ && (engine::has_format(manifest_->formats, engine::expiry_format) ||
+                         engine::is_expiring_lww(manifest_->formats));
+}
+
+KVILT_DECL Result<void> RingDirectory::add_ttl_marker() {
+    if (!manifest_ || has_ttl_marker()) return {};
+    if (!engine::mark_expiring_lww(manifest_->formats)) manifest_->formats.emplace_back(engine::expiry_format, "1");
+    if (disk_.lock == nullptr) return {};
+    return with_time_limit([&](const Environment& environment) -> Result<void> {
+        KVILT_TRY_ASSIGN(manifest, engine::Manifest::read(environment, path()));
+        engine::ManifestState marked = manifest.state();
+        marked.formats = manifest_->formats;
+        return manifest.rewrite(std::move(marked));
+    });
+}
+
+KVILT_DECL Result<void> RingDirectory::save_members(const MemberTable& table) const {
+    KVILT_ASSERT(disk_.lock != nullptr || failure_);
+    const auto write = [&](const Environment& limited) { return MembersFile(*limited.files, path()).write(table); };
+    const Result<void> saved = disk_.lock != nullptr ? with_time_limit(write) : std::unexpected(*failure_);
+    return is_dispensable() ? Result<void>() : saved;
+}
+
+KVILT_DECL std::optional<engine::StorePermissions> RingDirectory::permissions() const {
+    std::optional<engine::StorePermissions> found;
+    (void)with_time_limit([&](const Environment& environment) -> Result<void> {
+        if (environment.files->status(path())) found.emplace(*environment.files, path());
+        return {};
+    });
+    return found;
+}
+
+KVILT_DECL Result<void>
+RingDirectory::with_time_limit(kvilt::detail::FunctionRef<Result<void>(const Environment&)> act) const {
+    Environment environment = disk_.environment;
+    if (own_disks_ == nullptr) return act(environment);
+    const DiskWatch watch(own_disks_, *environment.executor, is_dispensable() ? 0 : DiskWatch::indispensable,
+                          disk_timeout_);
+    KVILT_TRY_ASSIGN(files, own_disks_->file_system_for(path()));
+    environment.files = files.get();
+    return act(environment);
+}
+
+} // namespace kvilt::cluster
