@@ -23,7 +23,7 @@ int main() {
     Orders::Options options;
     options.partition.nodes = {
         {.directory = "disks/1/orders"}, {.directory = "disks/2/orders"}, {.directory = "disks/3/orders"}};
-    Orders orders = Orders::open("disks/1/ring", options).value(); // this directory holds the member list
+    Orders orders = Orders::open("disks/1/ring", options).value();
     // Refill empty disks, too. In production, give a missing disk a few minutes to come back before rebuilding it.
     orders.cluster().maintain_every(100ms, {.rebuild_after = 100ms}).value();
     for (int order = 0; order < 10'000; ++order) orders.put("order " + std::to_string(order), "open").value();
