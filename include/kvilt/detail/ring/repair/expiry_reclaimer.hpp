@@ -4,7 +4,7 @@
 
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
-#include <kvilt/replication/maintain_options.hpp>
+#include <kvilt/replication/concept.hpp>
 
 #include <algorithm>
 #include <cstdint>

@@ -19,7 +19,7 @@
 #include <kvilt/detail/ring/repair/damage_repair.hpp>
 #include <kvilt/detail/ring/repair/expiry_reclaimer.hpp>
 #include <kvilt/detail/ring/repair/rebuild.hpp>
-#include <kvilt/replication/maintain_options.hpp>
+#include <kvilt/replication/concept.hpp>
 
 #include <algorithm>
 #include <cstdint>
