@@ -518,7 +518,8 @@ private:
             status.queued_bytes = isolated->queue().bytes();
         }
         status.is_up = node_slot.with([&](Member& member) {
-            const Stats stats = node_slot.is_congested() ? Stats() : member.engine().stats();
+            Clock* const clock = node_slot.isolated() != nullptr ? cluster_->environment().clock : nullptr;
+            const Stats stats = node_slot.is_congested() ? Stats() : member.engine().stats(clock);
             status.memtable_keys = stats.memtable_keys;
             status.disk_bytes = stats.disk_bytes();
             status.memory_bytes = stats.memory_bytes();

@@ -425,13 +425,19 @@ public:
         return bytes;
     }
 
-    Stats stats() const {
+    // Given a clock, returns empty statistics if the writer lock stays taken for 0.1 s, as it does on a hung disk.
+    Stats stats(Clock* give_up_by = nullptr) const {
         const auto entered = state_->exclusive_use.enter();
         const std::optional<Error> last_error = maintenance_.last_error();
         Stats result;
         const Pin pin(state_->epochs);
         {
-            const detail::MutexLock lock(state_->writer);
+            if (give_up_by == nullptr) state_->writer.lock();
+            for (int attempt = 0; give_up_by != nullptr && !state_->writer.try_lock(); ++attempt) {
+                if (attempt == 200) return result;
+                give_up_by->sleep_for(500us);
+            }
+            const detail::UniqueLock lock(state_->writer, std::adopt_lock);
             const SuperVersion<P>& view = state_->current_view();
             for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable)) {
                 result.memtable_keys += memtable->index.count();
