@@ -53,6 +53,7 @@ public:
     void continue_from(const GroupParticipant& parent, ShardOf shard_of) {
         const std::scoped_lock lock(mutex_, parent.mutex_);
         known_leader_ = parent.known_leader_;
+        failures_at_election_ = parent.failures_at_election_;
         recent_ = parent.recent_.part(shards_, shard_of);
         leading_term_.store(parent.leading_term(), std::memory_order_release);
     }
@@ -127,6 +128,7 @@ public:
         KVILT_TRY(state_.advance_to(records, {term, floor + 1}, false, history));
         KVILT_TRY(state_.make_durable());
         recent_.begin(floor);
+        failures_at_election_ = replica_store_.engine().failures();
         leading_term_.store(term, std::memory_order_release);
         return make_status(true);
     }
@@ -141,6 +143,9 @@ public:
                                Position& before) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY(state_.reload_after_failure());
+        // A leader that has recovered from a failure has probably been replaced without being able to record that.
+        if (replica_store_.engine().failures() != failures_at_election_ && replica_store_.engine().healthy())
+            step_down();
         if (leading_term() == 0) return make_status(false);
         Result<void> legal;
         Result<bool> present = false;
@@ -441,7 +446,8 @@ private:
     GroupState<P> state_;
     RecentWrites recent_;
     Position synced_{};
-    Position offered_{};                      // the latest write that this node has been asked to append
+    Position offered_{}; // the latest write that this node has been asked to append
+    std::uint32_t failures_at_election_ = 0;
     Leader known_leader_{};                   // the leader named by the latest message
     std::optional<CatchUpSession> session_{}; // the catch-up in progress, if any
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
