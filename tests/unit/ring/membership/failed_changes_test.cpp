@@ -21,16 +21,16 @@ std::string wrong(Slotted& store) {
 }
 
 // Lets a node join while the disk of node 2 fails from its `sync`th sync on, and then calls act(store, world). Returns
-// whether the disk has failed.
+// whether the disk has failed. `kind` selects another call than a sync.
 template <class Act>
-bool join_with_fault(std::uint64_t sync, Act act) {
+bool join_with_fault(std::uint64_t sync, Act act, CallKind kind = CallKind::sync) {
     CAPTURE(sync);
     MemoryWorld world;
     Slotted::Options options = small<Slotted>(4);
     options.log.sync = Sync::every_write;
     Slotted store = Slotted::open("ring", options, world.environment()).value();
     for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
-    world.inject({.kind = CallKind::sync, .call = sync, .for_ever = true, .path = "node-2"});
+    world.inject({.kind = kind, .call = sync, .for_ever = true, .path = "node-2"});
     const bool failed = !store.cluster().join();
     if (failed) act(store, world);
     return failed;
@@ -75,6 +75,8 @@ TEST_CASE("a change resumes after a disk was temporarily full at any point") {
     };
     while (join_with_fault(sync, resume)) ++sync;
     CHECK(sync > 4);
+    // A node misses the member table only if it cannot even write it.
+    for (sync = 1; !outdated && join_with_fault(sync, resume, CallKind::write);) ++sync;
     CHECK(outdated);
     CHECK(interrupted);
 }
