@@ -2,7 +2,7 @@
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 
-#include "ring_disk_errors.hpp"
+#include "disk_errors/ring_disk_errors.hpp"
 
 using namespace kvilt;
 

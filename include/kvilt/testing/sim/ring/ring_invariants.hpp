@@ -37,7 +37,7 @@ public:
         Seen& seen = seen_[node.self()];
         if (seen.run != node.runs()) seen = {.run = node.runs()};
         if (std::exchange(seen.writes, member.metadata().writes()) == member.metadata().writes()) return;
-        violation_ = engine::InvariantChecker(member.engine().state()).check();
+        violation_ = engine::check_invariants(member.engine());
         require(seen.fence_epoch <= member.metadata().fence_epoch(), "the fence epoch has decreased");
         seen.fence_epoch = member.metadata().fence_epoch();
         for (std::uint32_t key = 0; key < keys && member.knows_members(); ++key)

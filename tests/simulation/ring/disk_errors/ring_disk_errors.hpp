@@ -1,7 +1,7 @@
 // Simulates failing, read-only, full and corrupt disks, both alone and on top of other faults.
 #pragma once
 
-#include "ring_campaign.hpp"
+#include "../ring_campaign.hpp"
 
 namespace disk_errors {
 

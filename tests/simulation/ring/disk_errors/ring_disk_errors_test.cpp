@@ -2,7 +2,7 @@
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/table/lsm.hpp>
 
-#include "ring_churn.hpp"
+#include "../ring_churn.hpp"
 #include "ring_disk_errors.hpp"
 
 namespace disk_error_tests {
