@@ -17,7 +17,7 @@
 #include <kvilt/detail/ring/isolation/elastic_threads.hpp>
 #include <kvilt/detail/ring/isolation/write_lane.hpp>
 #include <kvilt/env/file_system.hpp>
-#include <kvilt/replication/slow_disks.hpp>
+#include <kvilt/replication/concept.hpp>
 
 #include <array>
 #include <atomic>
