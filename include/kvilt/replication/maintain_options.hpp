@@ -11,8 +11,11 @@
 
 namespace kvilt {
 
+// The namespace keeps g++ from reporting that Sync::never shadows this name.
+inline namespace durations {
 /// Disables a task in MaintainOptions. Any longer duration, such as `std::chrono::hours::max()`, has the same effect.
 inline constexpr Duration never = Duration::max();
+} // namespace durations
 
 /// The budget and schedule for ClusterAdmin::maintain(). Negative durations are treated as zero.
 ///

@@ -126,12 +126,12 @@ KVILT_DECL Result<void> RingDirectory::create_manifest(engine::Formats formats, 
             (void)with_time_limit([&](const Environment& environment) { return recreate(environment); });
         return {};
     }
-    KVILT_TRY(with_time_limit([&](const Environment& environment) -> Result<void> {
+    Result<void> created = with_time_limit([&](const Environment& environment) -> Result<void> {
         KVILT_TRY(engine::Manifest::create(environment, path(), *manifest_));
         return {};
-    }));
-    ring_exists_ = true;
-    return {};
+    });
+    ring_exists_ = created.has_value();
+    return created;
 }
 
 KVILT_DECL Result<void> RingDirectory::recreate(const Environment& environment) {
