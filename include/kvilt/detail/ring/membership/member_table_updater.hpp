@@ -53,6 +53,8 @@ public:
                 changed = {operation.table(), operation.applied(), operation.settled()};
                 return {};
             });
+            // A node may have adopted the table although it reported an error.
+            cluster_.front_coordinator().learn_fence_epoch(nodes_.placement().members_version());
             if (!done) (void)catch_up_with_members(); // so that the other nodes continue without the failed one
             KVILT_TRY(done);
         }
