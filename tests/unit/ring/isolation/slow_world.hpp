@@ -3,6 +3,7 @@
 
 #include <kvilt/env/thread_executor.hpp>
 
+#include "../../../from_environment.hpp"
 #include "../ring.hpp"
 #include <condition_variable>
 #include <functional>
@@ -15,7 +16,8 @@ namespace ring {
 // ring's own threads need, so polling takes at most half of the time.
 inline bool eventually(const std::function<bool()>& condition) {
     using Time = std::chrono::steady_clock;
-    for (const auto limit = Time::now() + std::chrono::minutes(2); Time::now() < limit;) {
+    const std::chrono::seconds patience(from_environment("KVILT_PATIENCE", 120));
+    for (const auto limit = Time::now() + patience; Time::now() < limit;) {
         const auto began = Time::now();
         if (condition()) return true;
         std::this_thread::sleep_for(Time::now() - began + std::chrono::milliseconds(5));
