@@ -20,7 +20,8 @@ public:
     virtual Result<WriteSummary> erase(const std::string& key, ConsistencyLevel level) = 0;
     virtual Result<void> flush() = 0;
     virtual void close() = 0;
-    // Returns why the ring is not whole, or nothing if it is. Repairs nothing.
+    // Returns why the ring is not whole, or nothing if it is. Repairs nothing, but verify() stands in for the monthly
+    // scrub in finding damage that no request has read.
     virtual std::string problem() = 0;
 };
 

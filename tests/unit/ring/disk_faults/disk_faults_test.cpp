@@ -132,6 +132,7 @@ TEST_CASE("any one disk is dispensable") {
         }
         for (auto& [name, future] : running) {
             const Outcome outcome = future.get();
+            CHECK(outcome.requests > 1000);
             if (wanted != nullptr) print(name, outcome);
             for (const std::string& violation : outcome.violations) {
                 const std::string message = name + ", " + violation;
