@@ -542,7 +542,8 @@ private:
         for (const NodeId node : nodes) KVILT_TRY(check(node));
         cluster::Rebuild<Ring> rebuild(*cluster_, accepted);
         std::vector<NodeId> damaged;
-        const std::vector<NodeId> repaired = cluster_->scheduler().repair_before_rebuilding(nodes, accepted);
+        const RebuildReport repairs = cluster_->scheduler().repair_before_rebuilding(nodes, accepted);
+        const std::vector<NodeId>& repaired = repairs.rebuilt;
         for (const NodeId node : nodes)
             if (std::find(repaired.begin(), repaired.end(), node) != repaired.end())
                 continue;
@@ -554,6 +555,7 @@ private:
         for (const NodeId node : nodes) cluster_->scheduler().deliver_hints_to(node);
         RebuildReport report = rebuild.report();
         report.rebuilt.insert(report.rebuilt.begin(), repaired.begin(), repaired.end());
+        report.shards_short += repairs.shards_short;
         return report;
     }
 

@@ -118,18 +118,53 @@ TEST_CASE_TEMPLATE("a key without an intact copy stays unreadable, and no node i
 }
 
 TEST_CASE("a replica that has missed a write does not replace its damaged copies, even after a restart") {
+    for (const bool flushes :
+         {false, true}) // a damaged WAL keeps the nodes that know of the missed write from starting
+        for (const Bytes end : {"closed", "killed", "all killed"}) {
+            CAPTURE(flushes);
+            CAPTURE(end);
+            DamagedRing<Careful> ring;
+            ring.store.emplace(
+                Careful::open("ring", {.replication = {.hint_bytes_max = 0}}, ring.world->environment()).value());
+            auto cluster = ring.store->cluster();
+            (end == "all killed" ? cluster.crash(NodeId{2}) : cluster.stop(NodeId{2})).value();
+            for (int n = 0; n < keys; ++n) ring.put(n, ring.current(keys + n));
+            flushes ? ring.flush() : ring.store->sync().value();
+            ring.store->put("last", "", {.sync = true}).value();
+            if (end != "closed")
+                for (const std::uint32_t node : {0U, 1U}) cluster.crash(NodeId{node}).value();
+            ring.store.reset();
+            for (const int node : {0, 1}) ring.damage_value(node, keys + 100);
+            ring.open();
+            ring.maintain();
+            CHECK(ring.problems().contains("no intact replica that is known to be current"));
+            CHECK(!ring.store->get(key(100)).has_value());
+            CHECK(ring.store->cluster().rebuild(NodeId{0}).value().shards_short != 0);
+        }
+}
+
+TEST_CASE("a node that was rebuilt from damaged replicas does not vouch for the keys that they could not send") {
     DamagedRing<Careful> ring;
-    ring.store.emplace(
-        Careful::open("ring", {.replication = {.hint_bytes_max = 0}}, ring.world->environment()).value());
-    ring.store->cluster().stop(NodeId{2}).value();
-    for (int n = 0; n < keys; ++n) ring.put(n, ring.current(keys + n));
-    ring.flush();
-    ring.close();
-    for (const int node : {0, 1}) ring.damage_value(node, keys + 100);
+    for (const int node : {1, 2}) ring.damage_value(node, 100);
+    lose_disk(*ring.world, "ring/node-0");
     ring.open();
+    ring.store->cluster().rebuild(NodeId{0}).value();
     ring.maintain();
-    CHECK(ring.problems().contains("no intact replica that is known to be current"));
+    CHECK(ring.problems().contains("no intact replica"));
     CHECK(!ring.store->get(key(100)).has_value());
+}
+
+TEST_CASE("a damaged node keeps running while another node cannot write") {
+    DamagedRing<Careful> ring;
+    ring.damage_value(0, 100);
+    ring.open();
+    ring.world->inject({.kind = CallKind::write, .os_code = EROFS, .for_ever = true, .path = "node-1"});
+    ring.put(1, ring.current(1));
+    ring.maintain();
+    CHECK(ring.problems().contains("node 1 cannot write: fix"));
+    ring.world->clear_faults();
+    ring.maintain();
+    ring.check_healed();
 }
 
 TEST_CASE("a power loss during a repair loses nothing") {

@@ -228,17 +228,17 @@ public:
             return {};
     }
 
-private:
-    Result<bool> view_stored(Bytes stored_key, UseValue use) const {
-        return kvilt::detail::view_value(engine_, stored_key, {}, use);
-    }
-
     // Returns a token for this boot and incarnation, or 0 if the WAL can lose writes at process exit or reboots cannot
     // be detected.
     static std::uint64_t end_of_run(const Clock& clock, std::uint64_t incarnation) {
         if constexpr (P::LogKind::provides.has(Capability::survives_process))
             return clock.boot_id() == 0 ? 0 : mix(clock.boot_id(), incarnation);
         return 0;
+    }
+
+private:
+    Result<bool> view_stored(Bytes stored_key, UseValue use) const {
+        return kvilt::detail::view_value(engine_, stored_key, {}, use);
     }
 
     [[gnu::noinline]] Result<void> step_to(std::uint64_t time, std::uint64_t step) {

@@ -36,6 +36,8 @@ struct NodeRecord {
     std::optional<Error> why_not_mended{};   // error of the latest failed attempt
     std::uint64_t failing_since_us = 0;      // time of the first of those attempts
     std::uint64_t next_catch_up_us = 0;      // earliest time at which to repeat a failed catch-up with its leaders
+    // The node may lack writes although it has no doubts, because the nodes that would know were down or were killed.
+    bool is_unconfirmed = false;
 
     bool is_down_with_damage() const noexcept { return down_reason && is_damage(*down_reason); }
 };

@@ -50,6 +50,8 @@ public:
 
     bool was_settled() const noexcept { return !sources_.empty() && sources_.front().is_settled; }
     std::uint64_t cells() const noexcept { return cells_; } // taken from other replicas
+    // The shards in which invariant 3 was waived, because some loss is accepted.
+    std::uint64_t shards_short() const noexcept { return short_.size(); }
 
 private:
     using P = typename Ring::P;
@@ -67,6 +69,7 @@ private:
         for (NodeId peer{0}; peer.number < placement_.nodes(); ++peer.number)
             if (peer != node_ && cluster_.known(peer) && !cluster_.network().connected(node_, peer))
                 return failure(Errc::unavailable, "repair node", "it cannot reach all nodes: heal() its links first");
+        KVILT_TRY(check_peers_writable());
         cluster_.nodes().drain();
         if constexpr (Ring::has_leader) {
             if (placement_.is_moving()) return failure(Errc::not_found, "repair node", "its groups are moving");
@@ -74,6 +77,17 @@ private:
             if (cluster_.node_slot(node_).is_running())
                 (void)cluster_.scheduler().repairer().repair_followers(node_, work);
         }
+        return {};
+    }
+
+    // The fence would fail on a peer's broken disk, but only after the ring has done without both nodes for a while.
+    Result<void> check_peers_writable() const {
+        for (NodeId peer{0}; peer.number < placement_.nodes(); ++peer.number)
+            if (peer != node_ && cluster_.node_slot(peer).is_failing())
+                if (const auto probed = cluster_.opener().probe_disk(peer); !probed && probed.error() != Errc::full)
+                    return failure(Errc::unavailable, "repair node",
+                                   "node " + std::to_string(peer.number) +
+                                       " cannot write: fix or replace its disk first");
         return {};
     }
 
@@ -86,7 +100,23 @@ private:
             if (peer != node_ && cluster_.known(peer) && (slot.is_running() || slot.record().is_down_with_damage()))
                 (void)add_source(peer); // the others may suffice
         }
+        if (down_.size() + !cluster_.node_slot(node_).is_running() > 1) // otherwise, a running node has told the ring
+            for (const ReplicaSource& source : sources_)
+                if (cluster_.node_slot(source.node).record().runs == 0) adopt_doubts_of(source);
         return {};
+    }
+
+    // Like RepairScheduler::doubt_unsettled_nodes(), for a node that has not been able to start.
+    void adopt_doubts_of(const ReplicaSource& witness) {
+        const std::uint64_t orderly_end =
+            NodeMetadata<P>::end_of_run(*cluster_.environment().clock, witness.number("incarnation").value_or(0));
+        const bool was_killed =
+            witness.number("closed") == 0U && witness.number("ended").value_or(orderly_end) != orderly_end;
+        const std::string encoded = witness.metadata("unsettled").value_or("");
+        const auto numbers = payload::decode_numbers<std::uint32_t>(encoded);
+        for (ReplicaSource& source : sources_)
+            if (was_killed || std::find(numbers.begin(), numbers.end(), source.node.number) != numbers.end())
+                source.is_settled = false;
     }
 
     Result<void> add_source(NodeId node) {
@@ -112,7 +142,7 @@ private:
             KVILT_TRY(check_current(source));
             source.is_settled = record.runs == 0 && record.doubts == 0 && source.number("closed") == 1U;
         }
-        if (node != node_ && accepted_ != AcceptedLoss::none) source.is_settled = true;
+        if (record.is_unconfirmed) source.is_settled = false;
         sources_.push_back(std::move(source));
         return {};
     }
@@ -177,8 +207,12 @@ private:
         store.follow(placement_.splits());
         if constexpr (Ring::has_leader) KVILT_TRY(choose_positions(store));
         for (ReplicaSource& source : sources_) KVILT_TRY(copy_from(source, store));
-        for (ShardId shard = 0; shard < placement_.shards(); ++shard)
-            if (accepted_ != AcceptedLoss::everything && !is_restored(shard, store)) return no_copy(shard);
+        for (ShardId shard = 0; shard < placement_.shards(); ++shard) {
+            if (is_restored(shard, store, /*accepts_stale=*/false)) continue;
+            if (accepted_ != AcceptedLoss::everything && !is_restored(shard, store, accepted_ != AcceptedLoss::none))
+                return no_copy(shard);
+            short_.insert(shard);
+        }
         KVILT_TRY(write_metadata(metadata));
         cluster_.opener().ring_identity().assign_ring_id(*cluster_.environment().random);
         KVILT_TRY(cluster_.opener().ring_identity().write_generation(node_, *copy));
@@ -208,9 +242,14 @@ private:
             bool has_holes = false;
             for (const ShardId shard : placement_.shards_of(group))
                 has_holes = has_holes || !own().holes_in(store.stored_range(shard)).empty();
-            const auto chosen =
-                choose_progress(group, own(), has_holes, peers_of(first), placement_.replicas(first).size());
+            const auto choose = [&](bool accepts_stale) {
+                return choose_progress(group, own(), has_holes, peers_of(first), placement_.replicas(first).size(),
+                                       accepts_stale);
+            };
+            const auto chosen = choose(accepted_ != AcceptedLoss::none);
             if (!chosen) return no_copy(first);
+            if (!choose(false))
+                for (const ShardId shard : placement_.shards_of(group)) short_.insert(shard);
             groups_[group] = *chosen;
         }
         return {};
@@ -259,13 +298,13 @@ private:
     }
 
     // Checks invariant 3. A write that only this node has acknowledged cannot be recovered.
-    bool is_restored(ShardId shard, const ReplicaStore<P>& store) {
+    bool is_restored(ShardId shard, const ReplicaStore<P>& store, bool accepts_stale) {
         Sources peers = peers_of(shard);
         std::erase_if(peers, [&](const ReplicaSource* peer) {
             return !copied_.contains({peer->node.number, shard}) || !contributes(*peer, shard);
         });
         const auto is_enough = [&](const Sources& intact) {
-            return Ring::has_leader || intact.size() + 1 >= placement_.replicas(shard).size() ||
+            return Ring::has_leader || accepts_stale || intact.size() + 1 >= placement_.replicas(shard).size() ||
                    std::any_of(intact.begin(), intact.end(),
                                [](const ReplicaSource* peer) { return peer->is_settled; });
         };
@@ -323,6 +362,7 @@ private:
     std::list<ReplicaSource> sources_{};                   // the node itself comes first
     std::set<std::pair<std::uint32_t, ShardId>> copied_{}; // the shards that each source was asked for
     std::map<GroupId, GroupProgress> groups_{};
+    std::set<ShardId> short_{};
     std::uint64_t cells_ = 0;
 };
 

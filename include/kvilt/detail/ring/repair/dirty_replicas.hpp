@@ -19,7 +19,7 @@ public:
             Counters& counters =
                 at_start_.emplace_back(Counters{.doubts = cluster.node_slot(NodeId{node}).record().doubts});
             counters.runs = cluster.node_slot(NodeId{node}).record().runs;
-            cluster.node_slot(NodeId{node}).with([&](auto& member) {
+            counters.is_running = cluster.node_slot(NodeId{node}).with([&](auto& member) {
                 counters.dropped_hints = member.hints().dropped();
                 counters.failed_writes = member.failed_writes();
             });
@@ -49,10 +49,14 @@ public:
     // Call this once every pair of running, connected nodes has been reconciled.
     void mark_clean() {
         const bool dropped_hints = has_dropped_hints();
+        const bool may_have_missed_writes = count_absent() > 1; // two nodes can acknowledge a write by themselves
         for (std::uint32_t node = 0; node < at_start_.size(); ++node)
             if (reaches_all_peers(NodeId{node}) && !cluster_.node_slot(NodeId{node}).is_failing())
                 cluster_.node_slot(NodeId{node}).change_record([&](auto& record) {
                     if (record.runs != at_start_[node].runs) return; // its counters have started again
+                    const bool was_dirty = record.settled_doubts != at_start_[node].doubts ||
+                                           record.settled_failed_writes != at_start_[node].failed_writes;
+                    record.is_unconfirmed = may_have_missed_writes && (was_dirty || record.is_unconfirmed);
                     record.settled_doubts = at_start_[node].doubts;
                     record.settled_failed_writes = at_start_[node].failed_writes;
                     if (dropped_hints) record.settled_refusals = at_start_[node].dropped_hints;
@@ -65,7 +69,19 @@ private:
         std::uint64_t dropped_hints = 0;
         std::uint64_t failed_writes = 0;
         std::uint64_t runs = 0;
+        bool is_running = false;
     };
+
+    // The number of members that have not taken part in the whole pass.
+    std::size_t count_absent() const {
+        std::size_t absent = 0;
+        for (NodeId node{0}; node.number < at_start_.size(); ++node.number) {
+            const auto& slot = cluster_.node_slot(node);
+            const bool took_part = at_start_[node.number].is_running && slot.is_running() && !slot.is_failing();
+            absent += cluster_.known(node) && !took_part;
+        }
+        return absent;
+    }
 
     bool reaches_all_peers(NodeId node) const {
         if (!cluster_.node_slot(node).is_running()) return false;

@@ -43,9 +43,9 @@ struct GroupProgress {
 
 // The node keeps its position if it can get all writes up to it. Otherwise it takes the latest position of its peers.
 // That includes every committed write if all peers report theirs, or if the latest has missed nothing. Returns nullopt
-// if no position is safe.
+// if no position is safe, unless the caller accepts a stale one.
 inline std::optional<GroupProgress> choose_progress(GroupId group, const ReplicaSource& own, bool has_holes,
-                                                    const Sources& peers, std::size_t replicas) {
+                                                    const Sources& peers, std::size_t replicas, bool accepts_stale) {
     const auto kept = GroupProgress::of(own, group);
     std::optional<GroupProgress> latest;
     std::size_t reported = 0;
@@ -61,7 +61,7 @@ inline std::optional<GroupProgress> choose_progress(GroupId group, const Replica
     // A lost WAL frame may have held a later position, which the node has acknowledged.
     const bool may_be_behind = kept && own.has_lost_commits() && latest && kept->position < latest->position;
     if (kept && can_keep && !may_be_behind) return kept;
-    return reported + 1 == replicas || is_any_settled ? latest : std::nullopt;
+    return reported + 1 == replicas || is_any_settled || accepts_stale ? latest : std::nullopt;
 }
 
 } // namespace kvilt::cluster

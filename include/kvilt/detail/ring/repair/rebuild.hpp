@@ -241,6 +241,8 @@ private:
         KVILT_TRY(gather(*member, report));
         KVILT_TRY(cluster_.lifecycle().mark_complete(node, *member));
         cluster_.node_slot(node).attach(std::move(member));
+        if (std::exchange(has_skipped_damage_, false)) // so that it does not vouch for the keys that it lacks
+            cluster_.node_slot(node).change_record([](NodeRecord& record) { ++record.doubts; });
         return {};
     }
 
@@ -347,6 +349,7 @@ private:
         const bool is_unreadable = !result && (result.error() == Errc::corruption || result.error() == Errc::io);
         if (is_unreadable && accepted_ != AcceptedLoss::none)
             cluster_.node_slot(compared.peer).with([&](Node& damaged) {
+                has_skipped_damage_ = true;
                 result = ReplicaRescue<Ring>(damaged, member, throttle_).run();
             });
         return result;
@@ -357,6 +360,7 @@ private:
     Throttle throttle_{};
     std::vector<NodeId> lost_{}; // the other nodes that could not be started during the last run()
     RebuildReport report_{};
+    bool has_skipped_damage_ = false; // a peer could not deliver all of its keys to the new node
 };
 
 } // namespace kvilt::cluster

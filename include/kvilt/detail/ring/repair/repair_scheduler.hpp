@@ -87,6 +87,9 @@ public:
     void doubt_unsettled_nodes() {
         tracks_unsettled_ = P::on_disk;
         (void)cluster_.nodes().each([&](NodeId, Node& member) -> Result<void> {
+            if (!member.metadata().lost_nothing() && !member.metadata().is_first_run()) // its list is out of date
+                for (NodeId node{0}; node.number < nodes(); ++node.number)
+                    cluster_.node_slot(node).change_record([](NodeRecord& record) { record.is_unconfirmed = true; });
             KVILT_TRY_ASSIGN(numbers, member.metadata().read_text("unsettled"));
             if (!numbers.empty()) had_unsettled_ = true;
             for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(numbers))
@@ -105,7 +108,9 @@ public:
         std::string numbers;
         const DirtyReplicas dirty(cluster_);
         for (NodeId node{0}; node.number < nodes(); ++node.number)
-            if (cluster_.known(node) && dirty.may_lack_writes(node)) coding::append(numbers, node.number);
+            if (cluster_.known(node) &&
+                (dirty.may_lack_writes(node) || cluster_.node_slot(node).record().is_unconfirmed))
+                coding::append(numbers, node.number);
         if (numbers.empty() && !had_unsettled_) return;
         (void)cluster_.nodes().each([&](NodeId node, Node& member) {
             return cluster_.nodes().is_congested(node) ? Result<void>()
@@ -190,10 +195,11 @@ public:
         return is_any_running ? Result<void>() : failed;
     }
 
-    // Call before rebuilding `targets`, which needs intact sources. Returns the targets that were merely damaged, and
-    // are now repaired. Other nodes never give up keys.
-    std::vector<NodeId> repair_before_rebuilding(const std::vector<NodeId>& targets, AcceptedLoss accepted) {
-        std::vector<NodeId> repaired;
+    // Call before rebuilding `targets`, which needs intact sources. Reports the targets that were merely damaged, and
+    // are now repaired, and the shards of any node that may have lost writes. Other nodes never give up keys.
+    RebuildReport repair_before_rebuilding(const std::vector<NodeId>& targets, AcceptedLoss accepted) {
+        RebuildReport repaired;
+        shards_short_ = 0;
         if (!is_none_congested()) return repaired;
         for (NodeId node{0}; node.number < nodes(); ++node.number) {
             if (!cluster_.known(node)) continue;
@@ -202,8 +208,9 @@ public:
             const Result<void> intact = verify_node(cluster_, node);
             if (intact || intact.error() != Errc::corruption) continue;
             if (repair_files(node, is_target ? accepted : AcceptedLoss::some_writes) && is_target)
-                repaired.push_back(node);
+                repaired.rebuilt.push_back(node);
         }
+        repaired.shards_short = shards_short_;
         return repaired;
     }
 
@@ -298,6 +305,7 @@ private:
                 result = start_unless_stopped(node);
                 if (slot.is_running()) result = {}; // the error is another node's
                 repaired_cells_ += damage_repair.cells();
+                shards_short_ += damage_repair.shards_short();
                 cluster_.nodes().monitor().count(Repaired::nodes, 1);
             }
             if (damage_repair.was_settled())
@@ -758,7 +766,7 @@ private:
         const std::lock_guard lock(cluster_.operator_mutex());
         if (cluster_.node_slot(node).record().stopped) return {}; // while we were waiting for the lock
         repaired_cells_ = 0;
-        if (accepted != AcceptedLoss::none && !repair_before_rebuilding({node}, accepted).empty()) return {};
+        if (accepted != AcceptedLoss::none && !repair_before_rebuilding({node}, accepted).rebuilt.empty()) return {};
         KVILT_TRY(accepted == AcceptedLoss::none ? repair_or_rebuild(node)
                                                  : Rebuild<Ring>(cluster_, accepted).run(node));
         report_.cells += repaired_cells_;
@@ -792,6 +800,7 @@ private:
     bool has_shared_ttl_marker_ = false;
     bool is_opening_ = false;
     std::uint64_t repaired_cells_ = 0; // guarded by operator_mutex()
+    std::uint64_t shards_short_ = 0;   // guarded by operator_mutex()
     bool tracks_unsettled_ = false;
     bool had_unsettled_ = false;
     std::uint64_t task_began_us_ = 0;
