@@ -43,6 +43,7 @@ enum class ProblemKind : std::uint8_t {
     node_incomplete,    ///< An interrupted membership change left the node without the data for some of its shards.
     node_slow,          ///< The node's disk is much slower than the others, or hung. Problem::text gives its latency.
     maintenance_failed, ///< A maintenance task has failed and will be repeated. Problem::text gives the error.
+    directory_failed,   ///< The ring opened without the store's own directory, and maintenance still cannot use it.
 };
 
 /// One problem reported by ClusterAdmin::health().

@@ -1,4 +1,6 @@
 // A ring needs neither the disk with its own directory, nor any one replica of its catalogue.
+#include <kvilt/backup.hpp>
+
 #include "../../../rings.hpp"
 #include "../isolation/slow_world.hpp"
 
@@ -74,11 +76,31 @@ TEST_CASE_FIXTURE(Disks, "a ring rewrites its own damaged manifest") {
     CHECK(engine::Manifest::read(environment, "/a/ring").has_value());
 }
 
+TEST_CASE_FIXTURE(Disks, "a ring heals if its own manifest and two of its nodes are damaged") {
+    for (const char* directory : {"/a/ring", "/a/node", "/b/node"})
+        REQUIRE(world.flip(directory + std::string("/CURRENT"), 12, 1));
+    check_whole("old");
+}
+
+TEST_CASE_FIXTURE(Disks, "health() reports the ring's own directory until it is back and locked") {
+    world.inject({.for_ever = true, .path = "/a/ring"});
+    auto store = open().value();
+    store.cluster().maintain();
+    CHECK(store.cluster().health().at(0).kind == ProblemKind::directory_failed);
+    world.clear_faults();
+    world.clock().advance(1min);
+    store.cluster().maintain();
+    CHECK(store.cluster().health().empty());
+    CHECK(!world.files().lock("/a/ring", LockMode::shared).has_value());
+}
+
 TEST_CASE_FIXTURE(Disks, "a minority of the nodes opens without the ring's directory only after confirmation") {
     unmount("/a");
     unmount("/b");
     CHECK(open().error().message().contains("may be stale"));
-    world.files().create_directory("/a/ring").value();
+    world.files().create_directory("/a/ring").value(); // as a bare mount point would be
+    REQUIRE(!open());
+    world.files().open("/a/ring/KVILT-ACCEPT-STALE", OpenMode::create).value();
     CHECK(open().value().get("key", level::one).value() == "old");
 }
 
@@ -96,6 +118,24 @@ TEST_CASE_FIXTURE(Disks, "open() gives up on a first disk that hangs in every ca
     *hangs = false;
     hangs->notify_all();
     CHECK(ring::eventually([&] { return store.cluster().nodes()[0].is_up; }));
+}
+
+TEST_CASE_FIXTURE(Disks, "the first TTL and a backup do not wait for a first disk that has begun to hang") {
+    ThreadExecutor threads;
+    environment.executor = &threads;
+    environment.clock = Environment::system().clock;
+    options.replication.slow_disks.disk_timeout = 10'000s;
+    const auto hangs = std::make_shared<std::atomic<bool>>(false);
+    world.on_call([hangs](const Call& call) {
+        if (!call.done && call.path.contains("/a/")) hangs->wait(true);
+    });
+    auto store = open().value();
+    *hangs = true;
+    CHECK(store.put("key", "new", {.expires_in = 1000s}).has_value());
+    CHECK(Backups("/d/backups", environment).add(store).value().lost_nodes.size() == 1);
+    *hangs = false;
+    hangs->notify_all();
+    CHECK(ring::eventually([&] { return ring::has_recovered(store, 0); }));
 }
 
 struct Release1 {

@@ -38,6 +38,7 @@ public:
 
     // The store's own directory. Only for rings on disk.
     const RingDirectory& root() const noexcept { return *root_; }
+    RingDirectory& root() noexcept { return *root_; }
 
     // Returns whether the ring can open with a node marked down after this error. A new ring needs all of its nodes.
     bool can_go_on_without(const Error& why) const noexcept {
@@ -282,12 +283,15 @@ protected:
         all_nodes_opened_ = open == members;
         if (locked != nullptr && 2 * open <= members) return std::unexpected(*locked);
         KVILT_TRY(check_any_open(placement));
-        if (!root_->failure() || root_->manifest() || 2 * open >= members) return {};
-        Error why = *root_->failure();
+        if (root_->manifest() || 2 * (open + damaged_nodes()) >= members) return {};
+        if (!root_->failure() && (!root_->is_dispensable() || root_->take_confirmation())) return {};
+        Error why =
+            root_->failure().value_or(Error{Errc::not_found, 0, "open store", root_->path() + " holds no store"});
         why.subject += ", and only " + std::to_string(open) + " of the ring's " + std::to_string(members) +
                        " nodes can be opened, so their data may be stale: mount the other disks or, if they are lost, "
                        "create " +
-                       root_->path() + " as an empty directory";
+                       root_->path() + " as a directory that holds only an empty file named " +
+                       RingDirectory::confirmation_name;
         return std::unexpected(std::move(why));
     }
 

@@ -43,7 +43,7 @@ struct NodeRecord {
 };
 
 // The maintenance tasks that concern no single node.
-enum class MaintenanceTask : std::uint8_t { anti_entropy, move_shards };
+enum class MaintenanceTask : std::uint8_t { anti_entropy, move_shards, store_directory };
 
 // Ring-wide state shared by repair and membership changes.
 template <ThreadsTag Threads>
@@ -65,7 +65,7 @@ struct RingUpkeep {
         return outcomes[static_cast<std::size_t>(task)];
     }
     typename Threads::Mutex outcomes_mutex{};
-    Result<void> outcomes[2]{};
+    Result<void> outcomes[3]{};
 };
 
 } // namespace kvilt::cluster

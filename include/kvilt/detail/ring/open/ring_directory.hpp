@@ -17,6 +17,9 @@ namespace kvilt::cluster {
 // 3. A missing directory is created again only once all nodes have opened, because its disk may be unmounted.
 class RingDirectory {
 public:
+    // Confirms that a minority of the nodes may open. An empty directory cannot, because it may be a mount point.
+    static constexpr const char* confirmation_name = "KVILT-ACCEPT-STALE";
+
     KVILT_DECL RingDirectory(const std::string& directory, const Environment& environment);
     KVILT_DECL ~RingDirectory();
 
@@ -33,6 +36,14 @@ public:
     const std::optional<Error>& failure() const noexcept { return failure_; }
     // Set by open() if it could read the manifest, and otherwise by create_manifest().
     const std::optional<engine::ManifestState>& manifest() const noexcept { return manifest_; }
+
+    // Removes the file `confirmation_name`, and returns whether it was there.
+    KVILT_DECL bool take_confirmation() const;
+
+    // Whether open() has met a failure that retry() has not yet seen the end of. One thread at a time may call these.
+    bool needs_retry() const noexcept { return failure_ && !has_recovered_; }
+    // Checks whether the directory is back and, if so, locks it. Only the next open() brings it up to date.
+    KVILT_DECL Result<void> retry();
 
     // What open() found.
     const std::optional<MemberTable>& members() const noexcept { return members_; }
@@ -75,6 +86,8 @@ private:
     std::shared_ptr<NodeDisks> own_disks_{};
     Duration disk_timeout_{};
     std::optional<Error> failure_{};
+    decltype(disk_.lock) late_lock_{}; // taken by retry()
+    bool has_recovered_ = false;
     std::optional<engine::ManifestState> manifest_{};
     std::optional<MemberTable> members_{};
     engine::NodeOwner::KnownStore owner_{};

@@ -12,6 +12,7 @@ KVILT_DECL RingDirectory::RingDirectory(const std::string& directory, const Envi
 }
 
 KVILT_DECL RingDirectory::~RingDirectory() {
+    if (late_lock_ != nullptr) disk_.lock = std::move(late_lock_);
     if (own_disks_ == nullptr || disk_.lock == nullptr) return;
     KVILT_TRY_BLOCK {
         const DiskWatch watch(own_disks_, *disk_.environment.executor, is_dispensable() ? 0 : DiskWatch::indispensable,
@@ -102,6 +103,26 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
     members_ = std::move(table);
     if (!disk.manifest || disk_.lock == nullptr) KVILT_TRY(known);
     return {};
+}
+
+KVILT_DECL bool RingDirectory::take_confirmation() const {
+    const auto remove = [&](const Environment& limited) {
+        return limited.files->remove(path() + "/" + confirmation_name);
+    };
+    return with_time_limit(remove).has_value();
+}
+
+KVILT_DECL Result<void> RingDirectory::retry() {
+    KVILT_ASSERT(needs_retry());
+    return with_time_limit([&](const Environment& environment) -> Result<void> {
+        KVILT_TRY(engine::Manifest::read(environment, path())); // first, so that a bare mount point gets no lock file
+        if (disk_.lock == nullptr) {
+            KVILT_TRY_ASSIGN(lock, environment.files->lock(path(), LockMode::exclusive));
+            late_lock_ = std::move(lock);
+        }
+        has_recovered_ = true;
+        return {};
+    });
 }
 
 KVILT_DECL engine::NodeOwner RingDirectory::owner_of(FileSystem& files, const std::string& node) const {

@@ -33,6 +33,12 @@ public:
         }
         if (const auto compared = cluster_.upkeep().outcome(MaintenanceTask::anti_entropy); !compared)
             add_failure(problems_.size(), no_node, "anti-entropy", compared.error());
+        // A directory that is merely missing needs no attention: the next open() with all nodes creates it.
+        if (const auto root = cluster_.upkeep().outcome(MaintenanceTask::store_directory);
+            !root && root.error() != Errc::not_found)
+            add(ProblemKind::directory_failed, no_node,
+                "the ring is running without the store's own directory (" + root.error().message() +
+                    "): no data is affected; if its disk has failed, mount a replacement at the same path");
         if (cluster_.network().any_cut()) check_links();
         if (cluster_.members().members_are_changing()) check_moves();
         return std::move(problems_);

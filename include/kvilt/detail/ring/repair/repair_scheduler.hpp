@@ -374,7 +374,17 @@ private:
     bool run_next_task(std::uint64_t drill_us = 0) {
         if (restart_stalled_nodes() || catch_up_followers() || recover_nodes(drill_us) || deliver_hints()) return true;
         return (is_none_congested() && (move_shards() || run_anti_entropy() || purge() || reclaim_expired())) ||
-               scrub_files();
+               retry_store_directory() || scrub_files();
+    }
+
+    bool retry_store_directory() {
+        if constexpr (P::on_disk)
+            if (RingDirectory& root = cluster_.opener().root(); root.needs_retry() && now_us() >= next_root_retry_us_) {
+                cluster_.upkeep().note_outcome(Task::store_directory, root.retry());
+                next_root_retry_us_ = now_us() + second_us + 2 * (now_us() - task_began_us_);
+                return true;
+            }
+        return false;
     }
 
     bool is_none_congested() const { return cluster_.nodes().check_none_congested().has_value(); }
@@ -782,6 +792,7 @@ private:
     MaintainOptions options_{};
     MaintainReport report_{};
     std::uint64_t next_file_probe_us_ = 0; // when to look for deleted files
+    std::uint64_t next_root_retry_us_ = 0; // when to check whether the store's directory is back
     std::uint32_t sender_ = 0;             // the node whose hints are delivered next
     std::uint32_t senders_done_ = 0;       // the number of senders that this call has finished with
     std::uint64_t members_version_ = 0;    // at the start of the current round
