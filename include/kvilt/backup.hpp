@@ -177,7 +177,8 @@ public:
         KVILT_TRY_ASSIGN(next, begin_backup(places.empty() ? 1 : places.back().number + 1, permissions));
         std::erase_if(places, [](const Place& one) { return one.list.files.empty(); });
         engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
-        if (auto written = write_all(writer, engines, root, hold, nodes, source); !written) {
+        const std::string earlier = places.empty() ? "" : places.back().directory + "/";
+        if (auto written = write_all(writer, engines, root, hold, nodes, source, earlier); !written) {
             (void)remove_backup(next.directory, writer.list()); // the partial backup may have filled the disk
             return std::unexpected(std::move(written).error());
         }
@@ -215,12 +216,22 @@ private:
 
     template <class Backend>
     Result<Backup> add_nodes(Backend& ring) {
+        Result<Backup> added = add_nodes_except(ring, no_node);
+        if (added ||
+            (added.error() != Errc::io && added.error() != Errc::not_found && added.error() != Errc::corruption))
+            return added;
+        const NodeId unreadable = cluster::find_unreadable_node(ring);
+        return unreadable == no_node ? added : add_nodes_except(ring, unreadable);
+    }
+
+    template <class Backend>
+    Result<Backup> add_nodes_except(Backend& ring, NodeId left_out) {
         if constexpr (!Backend::Ring::P::durable) KVILT_TRY(ring.flush());
         const auto impatience = ring.nodes().impatience();
         // These locks prevent shard moves and tombstone purges until the backup has pinned its files.
         std::unique_lock members(ring.upkeep().members_mutex);
         std::unique_lock others(ring.operator_mutex());
-        const cluster::OpenNodes nodes(ring);
+        const cluster::OpenNodes nodes(ring, left_out);
         if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
         const auto hold = [&] { // the first write with a TTL changes the ring's manifest
             return std::tuple(std::move(members), std::move(others),
@@ -245,7 +256,7 @@ private:
     template <class P, class Hold>
     Result<void> write_all(engine::BackupWriter& writer, const std::vector<engine::Engine<P>*>& engines,
                            const engine::StoreDirectory* root, Hold& hold, const cluster::BackupPlaces& nodes,
-                           const engine::BackupSource& source) {
+                           const engine::BackupSource& source, const std::string& earlier) {
         FileSystem& files = *environment_.files;
         engine::ManifestState root_state;
         auto images = [&] {
@@ -253,7 +264,12 @@ private:
             if (root != nullptr) root_state = nodes.root ? *nodes.root->manifest : root->manifest->state();
             return engine::pin_live_files(engines);
         }();
-        KVILT_TRY(writer.check_same_store(root == nullptr ? images[0]->identity() : root_state.identity, source));
+        std::uint64_t identity = root == nullptr ? images[0]->identity() : root_state.identity;
+        if (nodes.root && !earlier.empty()) // a ring that has lost its own directory is recognized by its nodes
+            for (std::size_t node = 0; node < images.size(); ++node)
+                if (cluster::backed_up_identity(files, earlier + nodes.place_of(node)) == images[node]->identity())
+                    identity = cluster::backed_up_identity(files, earlier).value_or(identity);
+        KVILT_TRY(writer.check_same_store(identity, source));
         progress_.begin(0);
         for (const auto& image : images) progress_.all += image->bytes();
         for (std::size_t shard = 0; shard < images.size(); ++shard) {

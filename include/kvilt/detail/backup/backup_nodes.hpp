@@ -10,6 +10,7 @@
 #include <charconv>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
@@ -54,13 +55,13 @@ class OpenNodes {
 public:
     using Engine = typename Cluster::Engine;
 
-    explicit OpenNodes(Cluster& cluster) {
+    OpenNodes(Cluster& cluster, NodeId left_out) {
         cluster.nodes().drain();
         for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
             if (!cluster.known(NodeId{number})) continue;
             auto& node_slot = cluster.node_slot(NodeId{number});
             auto guard = std::make_unique<Guard>(node_slot.in_flight());
-            if (!*guard || node_slot.is_congested()) {
+            if (!*guard || node_slot.is_congested() || NodeId{number} == left_out) {
                 down_.push_back(NodeId{number});
                 continue;
             }
@@ -87,6 +88,35 @@ private:
     BackupPlaces places_{};
     std::vector<NodeId> down_{};
 };
+
+// Call after a backup has failed. Returns the one node that cannot be read, if the others can make up for it, and
+// otherwise no_node. Corruption is reported to maintenance instead, which can repair it.
+template <class Cluster>
+NodeId find_unreadable_node(Cluster& cluster) {
+    const auto impatience = cluster.nodes().impatience();
+    const std::lock_guard members(cluster.upkeep().members_mutex);
+    const std::lock_guard others(cluster.operator_mutex());
+    std::vector<NodeId> unreadable;
+    for (NodeId node{0}; node.number < cluster.placement().nodes(); ++node.number) {
+        auto& slot = cluster.node_slot(node);
+        bool is_readable = !cluster.known(node);
+        slot.with([&](auto& member) {
+            const auto verified = member.engine().verify();
+            if (!verified.has_value()) slot.note_error(verified.error());
+            is_readable = verified.has_value() || verified.error() == Errc::corruption;
+        });
+        if (!is_readable) unreadable.push_back(node);
+    }
+    return unreadable.size() == 1 && cluster.placement().copies() > 1 ? unreadable.front() : no_node;
+}
+
+// Returns the identity of the ring or node that was backed up to `place`, which ends with a slash.
+inline std::optional<std::uint64_t> backed_up_identity(FileSystem& files, const std::string& place) {
+    const auto head = kvilt::detail::read_head(files, place + engine::manifest_name(1), FileHeader::bytes);
+    if (!head || head->size() != FileHeader::bytes) return std::nullopt;
+    const auto header = FileHeader::read(*head, "man");
+    return header ? std::optional(header->identity) : std::nullopt;
+}
 
 // Returns the node that a backup file belongs to, or no_node if the backup is not of a ring.
 inline NodeId node_of(Bytes path) {

@@ -53,6 +53,25 @@ TEST_CASE_FIXTURE(Disks, "a ring opens and changes its members while the disk wi
     check_whole("new");
 }
 
+TEST_CASE_FIXTURE(Disks, "a series of backups continues while the first disk is dead and after it has returned") {
+    Backups backups("/d/backups", environment);
+    auto store = open().value();
+    store.flush().value();
+    backups.add(store).value();
+    world.inject({.for_ever = true, .path = "/a/"});
+    store.put("key", "new").value();
+    for (const bool returns : {false, true}) {
+        CHECK(backups.add(store).value().lost_nodes.size() == 1);
+        const std::string restored = returns ? "/d/second" : "/d/first";
+        backups.restore(restored).value();
+        CHECK(Tutorial::open(restored, options, environment).value().get("key").value() == "new");
+        (void)store.close();
+        if (returns) world.clear_faults();
+        store = open().value();
+    }
+    CHECK(backups.add(store).value().lost_nodes.empty());
+}
+
 TEST_CASE_FIXTURE(Disks, "an unmounted first disk is left alone and is used again once it is mounted") {
     options.create = false;
     unmount("/a");
