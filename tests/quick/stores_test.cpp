@@ -7,9 +7,10 @@
 #endif
 #if __has_include(<zstd.h>)
 #include <kvilt/table/compression_zstd.hpp>
+#endif
 
 #include "../../examples/extending/jump.hpp"
-#include "../../examples/extending/rendezvous.hpp" #endif
+#include "../../examples/extending/rendezvous.hpp"
 #include "../simulation/campaign.hpp"
 #include "model.hpp"
 
