@@ -122,8 +122,11 @@ protected:
                       .damage = is_first_run ? std::nullopt : record.damage};
         });
     }
-    void record_stop() {
-        change_record([this](NodeRecord& record) { record.down_since_us = to_us(clock_.monotonic_time()); });
+    void record_stop(bool has_hints) {
+        change_record([&](NodeRecord& record) {
+            record.down_since_us = to_us(clock_.monotonic_time());
+            record.is_down_with_hints = has_hints;
+        });
     }
 
 private:
@@ -191,6 +194,7 @@ public:
         attach(std::move(member));
         this->change_record([&](NodeRecord& record) {
             before.down_reason.reset();
+            before.is_down_with_hints = false;
             before.runs = record.runs;
             before.doubts = record.doubts + 1;
             record = before;
@@ -204,7 +208,7 @@ public:
         this->close();
         if constexpr (isolates_disks<Ring>)
             if (isolation_) isolation_->end_run();
-        if (member_ != nullptr) this->record_stop();
+        if (member_ != nullptr) this->record_stop(member_->hints().count() != 0);
         return std::move(member_);
     }
 

@@ -40,7 +40,7 @@ public:
         KVILT_TRY(check());
         collections::CopyTarget<To> target(*to_);
         KVILT_TRY_ASSIGN(known, target.find_state(kind));
-        if (!known || !known->complete) KVILT_TRY(collections::verify_source(*from_));
+        if (!known || !known->complete) KVILT_TRY(collections::prepare_source(*from_));
         if (!known) KVILT_TRY(collections::check_collections_fit<To>(*from_));
         if (known) {
             state = std::move(*known);

@@ -82,7 +82,7 @@ inline std::string printable_key(Bytes key) {
 
 // ---- reading
 
-// A ring is read at a level that sees all of its acknowledged writes.
+// A ring is read at a level that sees the writes that it acknowledged before prepare_source().
 template <class S>
 ReadAtOf<BackendOf<S>> newest_of([[maybe_unused]] S& store) {
     if constexpr (is_ring<S>) return {.level = detail::BackendAccess::backend(store).bulk().read_level()};
@@ -139,9 +139,21 @@ struct StoreKeys {
 // second pass finds any that occurred in between. Remote servers check their own files.
 template <class S>
 Result<void> verify_source([[maybe_unused]] const S& from) {
-    if constexpr (Provides<BackendOf<const S>, Capability::files>)
-        KVILT_TRY(detail::BackendAccess::backend(from).verify());
+    if constexpr (Provides<BackendOf<const S>, Capability::files>) {
+        const auto verified = detail::BackendAccess::backend(from).verify();
+        // A ring reports the nodes that are down, but the copy does not read those.
+        if (!verified && !(is_ring<const S> && verified.error() == Errc::unavailable))
+            return std::unexpected(verified.error());
+    }
     return {};
+}
+
+// Call before each pass over the source.
+template <class S>
+Result<void> prepare_source(S& from) {
+    if constexpr (is_ring<S>)
+        KVILT_TRY(detail::BackendAccess::backend(from).bulk().deliver_pending_writes("copy store"));
+    return collections::verify_source(from);
 }
 
 // The second verification pass.

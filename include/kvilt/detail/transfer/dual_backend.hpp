@@ -164,7 +164,7 @@ public:
         if (copied_ != lost || !std::exchange(resumes_, false)) {
             copied_.reset();
             progress_ = {};
-            KVILT_TRY(collections::verify_source(from_));
+            KVILT_TRY(collections::prepare_source(from_));
             KVILT_TRY(for_each_chunk(from_, options, [this](auto& keys) { propagate_batch(keys); }));
             KVILT_TRY(collections::verify_copied(from_));
             // An earlier attempt may have copied keys that the first store no longer has.

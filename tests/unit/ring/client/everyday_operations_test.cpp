@@ -89,6 +89,42 @@ TEST_CASE("clear() finds a row that has reached only one replica, and checks its
     CHECK(scores.count().value() == 0);
 }
 
+TEST_CASE_TEMPLATE("clear() and copy() do not overlook rows that wait in hints", S, presets::Dynamo,
+                   presets::Cassandra) {
+    MemoryWorld world;
+    auto store = S::open("ring", {.partition = {.nodes = NodeList(5)}}, world.environment()).value();
+    auto target = S::open("target", {}, world.environment()).value();
+    auto names = Names::open(store, "names").value();
+    const std::vector<NodeId> first{NodeId{0}, NodeId{1}, NodeId{2}}, second{NodeId{3}, NodeId{4}};
+    for (const NodeId node : first) store.cluster().stop(node).value();
+    std::uint64_t written = 0;
+    for (int n = 0; n < 60; ++n) written += names.put(n, "name").has_value();
+    for (const NodeId node : second) store.cluster().stop(node).value();
+    for (const NodeId node : first) store.cluster().start(node).value();
+    store.cluster().start(second[0]).value();
+    SUBCASE("while their holder is down") {
+        CHECK_THROWS_WITH(names.clear().value(), doctest::Contains("node 4 is down and may have the only copy"));
+        CHECK_THROWS_WITH(copy(store, target).value(), doctest::Contains("node 4 is down and may have the only copy"));
+    }
+    store.cluster().start(second[1]).value();
+    SUBCASE("copy") { CHECK(copy(store, target).value().entries == written); }
+    SUBCASE("clear") {
+        names.clear().value();
+        store.cluster().repair().value();
+        CHECK(names.count().value() == 0);
+    }
+}
+
+TEST_CASE("a ring is copied while one of its nodes is down") {
+    MemoryWorld world;
+    auto store = presets::Dynamo::open("ring", {}, world.environment()).value();
+    auto target = presets::Dynamo::open("target", {}, world.environment()).value();
+    store.put("key", "value").value();
+    store.cluster().stop(NodeId{0}).value();
+    copy(store, target).value();
+    CHECK(target.get("key").value() == "value");
+}
+
 TEST_CASE("update() merges siblings, keeps their TTL, and loses no concurrent write") {
     MemoryWorld world;
     auto store = ReadmeRing::open("ring", {}, world.environment()).value();

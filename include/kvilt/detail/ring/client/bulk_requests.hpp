@@ -8,6 +8,7 @@
 #include <kvilt/detail/ring/quorum/write_operation.hpp>
 
 #include <algorithm>
+#include <mutex>
 #include <span>
 #include <string>
 #include <vector>
@@ -43,6 +44,32 @@ public:
     }
     ConsistencyLevel write_level() const { return at_least_quorum(R::write_plan); }
 
+    // With a small or sloppy write quorum, a scan can miss acknowledged writes that are still in queues or hints.
+    // Brings these to their replicas, which may wait for a running repair. Errc::unavailable: a node went down with
+    // hints.
+    Result<void> deliver_pending_writes([[maybe_unused]] const char* operation) const {
+        if constexpr (!Ring::has_leader && !R::provides.has(Capability::reads_see_writes)) {
+            cluster_.nodes().drain();
+            bool has_hints = false;
+            (void)cluster_.nodes().each([&](NodeId, typename Cluster::Node& member) -> Result<void> {
+                has_hints = has_hints || member.hints().count() != 0;
+                return {};
+            });
+            if (has_hints) {
+                const std::lock_guard lock(cluster_.operator_mutex());
+                cluster_.scheduler().deliver_hints_to(no_node);
+            }
+            const typename Cluster::Gate::Pass pass(cluster_.nodes().gate());
+            for (NodeId node{0}; node.number < cluster_.placement().nodes(); ++node.number)
+                if (cluster_.placement().is_member(node) && cluster_.node_slot(node).record().is_down_with_hints)
+                    return failure(Errc::unavailable, operation,
+                                   "node " + std::to_string(node.number) +
+                                       " is down and may have the only copy of some writes: start or rebuild it, and "
+                                       "try again");
+        }
+        return {};
+    }
+
     // The number of shard cursors that cover all keys. With ordered placement, the first one does.
     std::size_t parts() const { return Ring::Partition::Map::ordered ? 1 : cluster_.shard_count(); }
 
@@ -64,6 +91,7 @@ public:
     // Calls erase() on each key of `range`, possibly twice. Asks every replica while all are healthy, because a value
     // that has reached only one of them would reappear later.
     Result<void> erase_each(const Range& range, kvilt::detail::FunctionRef<Result<void>(const Scan&)> erase) const {
+        KVILT_TRY(deliver_pending_writes("erase rows"));
         const auto visit = [&](const Scan& row) -> Result<bool> {
             KVILT_TRY(erase(row));
             return true;

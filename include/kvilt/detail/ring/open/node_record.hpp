@@ -38,6 +38,7 @@ struct NodeRecord {
     std::uint64_t next_catch_up_us = 0;      // earliest time at which to repeat a failed catch-up with its leaders
     // The node may lack writes although it has no doubts, because the nodes that would know were down or were killed.
     bool is_unconfirmed = false;
+    bool is_down_with_hints = false; // which may be the only copies of acknowledged writes
 
     bool is_down_with_damage() const noexcept { return down_reason && is_damage(*down_reason); }
 };
