@@ -325,8 +325,13 @@ public:
         std::uint64_t bytes = 0;
         KVILT_TRY(each_engine([&](auto& engine) -> Result<void> {
             if constexpr (P::on_disk) {
-                KVILT_TRY_ASSIGN(checked, engine.verify());
-                bytes += checked;
+                auto checked = engine.verify();
+                if (!checked.has_value()) {
+                    Error error = std::move(checked).error();
+                    error.subject = without_engine_advice(std::move(error.subject));
+                    return std::unexpected(std::move(error));
+                }
+                bytes += *checked;
             }
             return {};
         }));

@@ -53,7 +53,8 @@ struct DamagedRing {
 
     std::uint64_t maintain() {
         std::uint64_t cells = 0;
-        (void)store->verify();
+        if (const auto verified = store->verify(); !verified.has_value())
+            CHECK_FALSE((verified.error().message() + problems()).contains("salvage")); // it cannot read a ring
         for (int round = 0; round < 4; ++round) {
             world->clock().advance(1min);
             cells += store->cluster().maintain({.time_max = never, .bytes_max = 1_GiB}).cells;

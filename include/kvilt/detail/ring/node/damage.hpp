@@ -18,4 +18,13 @@ constexpr bool is_storage_failure(Errc code) noexcept {
 }
 inline bool is_failed_write(const Error& error) noexcept { return is_storage_failure(error.code); }
 
+// An engine's errors advise what to do if it has the only copy. On a ring, restoring a backup would lose data
+// needlessly.
+inline std::string without_engine_advice(std::string text) {
+    for (const std::string_view advice : {damage_cure, "; fix the cause, then call resume() or reopen the store",
+                                          ": copy any data you need before closing the store"})
+        while (text.contains(advice)) text.erase(text.find(advice), advice.size());
+    return text;
+}
+
 } // namespace kvilt::cluster

@@ -41,6 +41,7 @@ public:
                     "): no data is affected; if its disk has failed, mount a replacement at the same path");
         if (cluster_.network().any_cut()) check_links();
         if (cluster_.members().members_are_changing()) check_moves();
+        for (Problem& problem : problems_) problem.text = without_engine_advice(std::move(problem.text));
         return std::move(problems_);
     }
 

@@ -175,13 +175,13 @@ public:
             cluster_.nodes().slot(NodeId{node}).with([&](auto& member) {
                 ready = member.hints().count() == 0;
                 lowest_epoch = std::min(lowest_epoch, member.metadata().fence_epoch());
-                cluster_.front_coordinator().learn_fence_epoch(
-                    member.metadata().fence_epoch()); // so that the purge picks an unused epoch
+                // The purge must pick an unused epoch.
+                cluster_.front_coordinator().learn_fence_epoch(member.metadata().fence_epoch());
             });
             if (!ready) return failure(Errc::unavailable, "purge", "a node is down or has undelivered hints");
         }
-        KVILT_TRY(cluster_.lifecycle()
-                      .begin_generation()); // an older backup would resurrect purged keys, so it must be detectable
+        // An older backup would resurrect purged keys, so it must be detectable.
+        KVILT_TRY(cluster_.lifecycle().begin_generation());
         std::optional<typename Cluster<Ring>::Gate::Closed> closed; // the fence would fail requests in flight
         const auto hold_requests = [&](bool hold) {
             hold ? void(closed.emplace(cluster_.nodes().gate())) : closed.reset();
