@@ -1,4 +1,6 @@
 // With default options, no call waits for a hung disk, and sync() says whether the writes are durable.
+#include <kvilt/backup.hpp>
+
 #include "../../../rings.hpp"
 #include "slow_world.hpp"
 #include <atomic>
@@ -29,6 +31,38 @@ TEST_CASE_TEMPLATE("unsynced writes succeed while every call to one disk hangs",
     CHECK(!store.cluster().health().empty());
     (void)store.close();
     CHECK(world.stuck_calls() > 0);
+}
+
+TEST_CASE("an update moves on if its replica hangs after the dry run") {
+    SlowWorld world;
+    auto store = world.open<presets::Riak>(synced<presets::Riak>());
+    const std::string large(100'000, 'v'); // needs a new segment, so every replica declines it at first
+    world.hang([size = large.size(), first = std::string()](const Call& call) mutable {
+        const bool is_record = call.kind == CallKind::write && call.bytes > size && call.bytes < size + 1'000;
+        if (first.empty() && is_record) first = call.path;
+        return call.path == first;
+    });
+    REQUIRE(store.put("key", large).has_value());
+    CHECK(world.stuck_calls() > 0);
+    CHECK(store.get("key").value() == large);
+}
+
+TEST_CASE("a backup leaves out a disk that hangs while it is copied") {
+    SlowWorld world;
+    auto store = world.open<presets::DynamoDb>({});
+    for (int n = 0; n < 20; ++n) store.put(key(n), value(n)).value();
+    REQUIRE(eventually([&] { return has_recovered(store, 1); }));
+    store.flush().value();
+    world.hang([](const Call& call) { return call.path.starts_with("ring/node-1"); });
+    Backups backups("backups", world.memory().environment());
+    CHECK(backups.add(store).value().lost_nodes.size() == 1);
+    world.heal();
+}
+
+TEST_CASE("a suspension of the process does not count as a stall") {
+    cluster::PolledStopwatch stall(0);
+    CHECK(stall.elapsed_us(25'000) == 25'000);
+    CHECK(stall.elapsed_us(60'000'000) < cluster::NodeDisk::client_patience_us / 2);
 }
 
 TEST_CASE("only an option makes a client's thread write to a file") {

@@ -61,6 +61,7 @@ public:
         const auto call = std::make_shared<CallOf<Act>>(kind, std::move(act));
         if (!submit_and_wait(call)) return fenced_error();
         if (call->thrown) std::rethrow_exception(call->thrown);
+        if (!call->result) return fenced_error();
         return std::move(*call->result);
     }
 
@@ -81,7 +82,7 @@ public:
             return run_inline([&] { return file->write_at(offset, bytes); });
         WriteLane* const lane = is_fenced() ? nullptr : lanes_->post(*file, offset, bytes);
         if (lane == nullptr) return std::nullopt;
-        if (lane->spin_for_result() || lane->sleep_for_result(lane_poll_us) || wait_for_lane(*lane, file))
+        if (lane->spin_for_result() || lane->sleep_for_result(client_poll_us) || wait_for_lane(*lane, file))
             return lane->take_result();
         return Result<void>(fenced_error());
     }
@@ -149,20 +150,23 @@ public:
         std::uint64_t latency_us = 0;     // the median of the last syncs, or stalled_us if that is longer
         std::uint64_t client_wait_us = 0; // for how long a client's thread has been waiting for one call
     };
-    // Call this regularly, because it notices a stuck inline call only by comparing two measurements.
+    // Call this regularly, because it notices a stuck inline call only by comparing two measurements, and takes a long
+    // gap between them for a suspension of the process.
     Measurement measure() {
         const std::lock_guard lock(mutex_);
         const std::uint64_t now_us = steady_us();
         const std::uint64_t ended = inline_ended_.load();
-        if (std::exchange(inline_seen_, ended) != ended || inline_begun_.load() == ended) inline_progress_us_ = now_us;
-        std::uint64_t since_us = inline_progress_us_;
+        if (std::exchange(inline_seen_, ended) != ended || inline_begun_.load() == ended)
+            inline_stall_ = PolledStopwatch(now_us);
+        std::uint64_t since_us = now_us - inline_stall_.elapsed_us(now_us);
         std::uint64_t client_since_us = now_us;
         for (const auto& call : calls_) {
-            if (call->is_for_client) client_since_us = std::min(client_since_us, call->began_us);
+            const std::uint64_t began_us = now_us - call->age.elapsed_us(now_us);
+            if (call->is_for_client) client_since_us = std::min(client_since_us, began_us);
             // A large sync may take long on a healthy disk, which completes small ones meanwhile. But the sync of a
             // single file can also hang, so the others count as progress only for a while.
             const std::uint64_t progress_us = call->kind == CallKind::sync ? last_sync_us_ : 0;
-            since_us = std::min(since_us, std::clamp(progress_us, call->began_us, call->began_us + sync_credit_us));
+            since_us = std::min(since_us, std::clamp(progress_us, began_us, began_us + sync_credit_us));
         }
         auto sorted = sync_us_;
         std::sort(sorted.begin(), sorted.end());
@@ -206,15 +210,17 @@ public:
 private:
     static constexpr std::size_t threads_max = 64;
     static constexpr std::uint64_t sync_credit_us = 2'000'000;
-    static constexpr std::uint64_t lane_poll_us = 10'000;
+    static constexpr std::uint64_t client_poll_us = 10'000;
 
     struct Call {
         explicit Call(CallKind of) : kind(of) {}
         virtual ~Call() = default;
         virtual void execute() noexcept {} // a plain Call stands for a write that runs in a lane
+        virtual void drop_result() noexcept {}
 
         CallKind kind;
         std::uint64_t began_us = steady_us();
+        PolledStopwatch age{began_us}; // polled by measure()
         bool is_for_client = kvilt::detail::NoWait::is_active();
         bool has_ended = false;
         std::condition_variable ended{};
@@ -227,6 +233,7 @@ private:
             KVILT_CATCH(...) { thrown = std::current_exception(); }
             act.reset(); // this may close a file
         }
+        void drop_result() noexcept override { result.reset(); }
 
         std::optional<std::remove_const_t<Act>> act;
         std::optional<std::invoke_result_t<Act&>> result{};
@@ -253,10 +260,14 @@ private:
             call->execute();
             return true;
         }
-        const std::uint64_t deadline_us = begin_waiting(*call);
+        if (!call->is_for_client) {
+            call->ended.wait(lock, [&] { return call->has_ended || is_fenced(); });
+            return call->has_ended;
+        }
+        PolledStopwatch waited = begin_client_wait();
         while (!call->has_ended && !is_fenced()) {
-            if (steady_us() < deadline_us) {
-                wait_until(call->ended, lock, deadline_us);
+            if (const std::uint64_t now_us = steady_us(); waited.elapsed_us(now_us) < request_timeout_us_) {
+                wait_until(call->ended, lock, now_us + client_poll_us);
                 continue;
             }
             lock.unlock();
@@ -266,11 +277,10 @@ private:
         return call->has_ended;
     }
 
-    // Returns when the caller must give up. The wait also counts towards the timeout of its request.
-    std::uint64_t begin_waiting(const Call& call) const noexcept {
-        if (!call.is_for_client) return ~std::uint64_t{0};
+    // The wait also counts towards the timeout of the client's request.
+    static PolledStopwatch begin_client_wait() noexcept {
         if (ClientRequest* const request = ClientRequest::current()) (void)request->deadline_us();
-        return call.began_us + request_timeout_us_;
+        return PolledStopwatch(steady_us());
     }
 
     // Waits for a write that is slow, and lets measure() see it. Returns false if the disk was fenced first.
@@ -288,13 +298,13 @@ private:
             calls_.push_back(call);
         }
         KVILT_CATCH(...) { // without memory, the write cannot be left behind
-            while (!lane.sleep_for_result(lane_poll_us)) {
+            while (!lane.sleep_for_result(client_poll_us)) {
             }
             return true;
         }
-        const std::uint64_t deadline_us = begin_waiting(*call);
-        while (!is_fenced() && !lane.sleep_for_result(lane_poll_us))
-            if (steady_us() >= deadline_us) fence();
+        PolledStopwatch waited = begin_client_wait();
+        while (!is_fenced() && !lane.sleep_for_result(client_poll_us))
+            if (waited.elapsed_us(steady_us()) >= request_timeout_us_) fence();
         if (is_fenced() && lane.abandon(std::move(on_return))) return false;
         std::unique_lock lock(mutex_);
         finish(call, lock);
@@ -310,6 +320,11 @@ private:
             if (call->kind != CallKind::buffered) delay(*call);
             call->execute();
             lock.lock();
+            if (is_fenced()) { // the caller may have left, and the result may be a file whose closing hangs
+                lock.unlock();
+                call->drop_result();
+                lock.lock();
+            }
             finish(call, lock);
         }
     }
@@ -365,7 +380,7 @@ private:
     std::size_t syncs_ = 0;
     std::uint64_t last_sync_us_ = 0; // when the last sync ended
     std::uint64_t inline_seen_ = 0;  // inline_ended_ at the last measurement
-    std::uint64_t inline_progress_us_ = steady_us();
+    PolledStopwatch inline_stall_{steady_us()};
 };
 
 } // namespace kvilt::cluster

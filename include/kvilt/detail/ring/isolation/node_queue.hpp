@@ -52,6 +52,14 @@ public:
     // The number of writes that ended in an exception, which only running out of memory causes.
     std::uint64_t failures() const noexcept { return failures_.load(); }
 
+    // The number of the next request to be applied if it is an update or has one behind it, and otherwise zero. Unlike
+    // other requests, a leaderless update cannot move on to another replica while it is queued.
+    std::uint64_t request_blocking_update() const {
+        const std::lock_guard lock(mutex_);
+        const std::uint64_t next = last_number_ + 1 - unapplied_.load();
+        return next <= last_update_ ? next : 0;
+    }
+
     // Copies the request into the queue. `mailbox` may be null. Returns false if there is no room and the caller has
     // stopped waiting, or if no thread can be started.
     bool push(const Message& request, const std::shared_ptr<Mailbox>& mailbox, KeepWaiting keep_waiting) {
@@ -63,6 +71,8 @@ public:
         }
         if (threads_.size() == 0 && !start_thread()) return false;
         jobs_.push_back({std::make_unique<OwnedMessage>(request), mailbox, cost, ++last_number_});
+        if (request.kind == MessageKind::update && !request.dry_run && request.leader == no_node)
+            last_update_ = last_number_;
         if (mailbox != nullptr) mailbox->expect();
         bytes_.fetch_add(cost, std::memory_order_relaxed);
         unapplied_.fetch_add(1);
@@ -181,12 +191,13 @@ private:
     std::atomic<std::size_t> bytes_{0};     // modified under the lock
     std::atomic<std::uint64_t> failures_{0};
 
-    std::mutex mutex_{};
+    mutable std::mutex mutex_{};
     std::condition_variable work_{};
     std::condition_variable finished_{};
     std::deque<Job> jobs_{};
     std::vector<std::uint64_t> running_{}; // the numbers of the jobs that have started, in ascending order
     std::uint64_t last_number_ = 0;
+    std::uint64_t last_update_ = 0;
     bool turn_is_taken_ = false;
     bool stopping_ = false;
     ElasticThreads threads_{};

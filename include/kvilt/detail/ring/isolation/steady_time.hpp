@@ -15,6 +15,24 @@ inline std::uint64_t steady_us() noexcept {
     return to_us(Duration(std::chrono::steady_clock::now().time_since_epoch()));
 }
 
+// Measures a wait, without the time for which the process was suspended or starved. Must be polled often.
+class PolledStopwatch {
+public:
+    explicit PolledStopwatch(std::uint64_t now_us) noexcept : polled_us_(now_us) {}
+
+    std::uint64_t elapsed_us(std::uint64_t now_us) noexcept {
+        elapsed_us_ += std::min(now_us - polled_us_, step_us_max);
+        polled_us_ = now_us;
+        return elapsed_us_;
+    }
+
+private:
+    static constexpr std::uint64_t step_us_max = 200'000;
+
+    std::uint64_t polled_us_;
+    std::uint64_t elapsed_us_ = 0;
+};
+
 // Waits for a notification, or until steady_us() reaches `until_us`. May return early.
 inline void wait_until(std::condition_variable& changed, std::unique_lock<std::mutex>& lock, std::uint64_t until_us) {
     constexpr std::uint64_t wait_us_max = 1'000'000'000; // a longer wait could overflow the clock

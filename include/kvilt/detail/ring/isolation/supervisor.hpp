@@ -100,6 +100,8 @@ private:
         std::uint64_t started_us = 0;
         NodeDisk::Measurement measured{};
         std::optional<SwimProtocol> swim{}; // empty while the node is down
+        std::uint64_t blocking_request = 0; // see NodeQueue::request_blocking_update()
+        std::uint64_t update_wait_us = 0;   // for how long that request has been the same, counted in ticks
     };
 
     DiskHealth new_health() const { return DiskHealth({.latency_us_min = to_us(options_.latency_min)}); }
@@ -109,6 +111,7 @@ private:
         const std::uint64_t now_us = steady_us();
         follow_restarts(now_us);
         judge_disks(now_us);
+        time_queued_updates();
         for (Waiter& waiter : waiters_) ++waiter.ticks;
         for (const auto& disk : disks_.all())
             if (!disk->is_fenced() && must_fence(*disk)) disk->fence();
@@ -166,6 +169,14 @@ private:
             if (each.swim && is_any_in_doubt) each.run.disk->probe(probe_interval_us);
     }
 
+    void time_queued_updates() {
+        for (Watched& each : nodes_) {
+            const std::uint64_t request = each.node->queue().request_blocking_update();
+            const bool is_stuck = std::exchange(each.blocking_request, request) == request && request != 0;
+            each.update_wait_us = is_stuck ? each.update_wait_us + to_us(tick_interval) : 0;
+        }
+    }
+
     bool must_fence(NodeDisk& disk) const {
         const NodeDisk::Measurement measured = disk.measure();
         const std::uint64_t stalled_us = measured.stalled_us;
@@ -177,6 +188,8 @@ private:
         const auto node = std::find_if(nodes_.begin(), nodes_.end(),
                                        [&](const Watched& each) { return each.run.disk.get() == &disk; });
         const bool is_running = node != nodes_.end();
+        if (is_running && is_outlier && std::min(node->update_wait_us, stalled_us) >= NodeDisk::client_patience_us)
+            return true;
         const bool is_known_hung = is_running && node->health.is_slow() && stalled_us >= impatient_timeout_us;
         return std::any_of(waiters_.begin(), waiters_.end(), [&](const Waiter& waiter) {
             if (waiter.directory == disk.directory()) return is_known_hung || stalled_us >= waiter.timeout_us;
