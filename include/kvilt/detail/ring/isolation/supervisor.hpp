@@ -177,6 +177,12 @@ private:
         }
     }
 
+    std::ptrdiff_t count_working_beside(const NodeDisk& disk) const {
+        return std::count_if(nodes_.begin(), nodes_.end(), [&](const Watched& each) {
+            return each.swim && each.run.disk.get() != &disk && !each.run.disk->is_fenced() && !each.is_failing();
+        });
+    }
+
     bool must_fence(NodeDisk& disk) const {
         const NodeDisk::Measurement measured = disk.measure();
         const std::uint64_t stalled_us = measured.stalled_us;
@@ -184,11 +190,12 @@ private:
         if (stalled_us > probe_interval_us) disk.probe(probe_interval_us); // tells a large sync from a hung disk
         const bool is_outlier = typical_beside(disk) < stalled_us / 4;
         if (is_outlier && stalled_us >= to_us(options_.disk_timeout)) return true;
-        if (is_outlier && measured.client_wait_us >= NodeDisk::client_patience_us) return true;
+        const bool is_dispensable = is_outlier && count_working_beside(disk) >= 2; // or clients had better wait
+        if (is_dispensable && measured.client_wait_us >= NodeDisk::client_patience_us) return true;
         const auto node = std::find_if(nodes_.begin(), nodes_.end(),
                                        [&](const Watched& each) { return each.run.disk.get() == &disk; });
         const bool is_running = node != nodes_.end();
-        if (is_running && is_outlier && std::min(node->update_wait_us, stalled_us) >= NodeDisk::client_patience_us)
+        if (is_running && is_dispensable && std::min(node->update_wait_us, stalled_us) >= NodeDisk::client_patience_us)
             return true;
         const bool is_known_hung = is_running && node->health.is_slow() && stalled_us >= impatient_timeout_us;
         return std::any_of(waiters_.begin(), waiters_.end(), [&](const Waiter& waiter) {
