@@ -1,6 +1,7 @@
 // Quorum read of one key.
 #pragma once
 
+#include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
 #include <kvilt/detail/ring/protocol/coordinator.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
@@ -77,8 +78,10 @@ public:
 
     void expire() override {
         if (done()) return;
-        if (saw_corruption_ && summary_.replies == 0)
+        if (saw_corruption_ && !any_replica_answered())
             return fail(Errc::corruption, "read", "every replica that responded has corrupt data: repair the nodes");
+        if (saw_storage_failure_ && !any_replica_answered())
+            return fail(Errc::unavailable, "read", "no replica that responded can read its disk: see health()");
         fail(Errc::unavailable, "read",
              std::to_string(replicas_.counted(summary_.replies)) + " of " + std::to_string(plan_->needed) +
                  " required nodes responded");
@@ -156,6 +159,7 @@ private:
         if (target == nullptr) return;
         if (message.error) {
             saw_corruption_ = saw_corruption_ || *message.error == Errc::corruption;
+            saw_storage_failure_ = saw_storage_failure_ || is_storage_failure(*message.error);
             if (!asking_) ask_others(!coordinator_.is_concurrent());
             return;
         }
@@ -169,8 +173,16 @@ private:
         if (!asking_) proceed();
     }
 
+    bool any_replica_answered() {
+        for (const Target& target : replicas_.targets())
+            if (target.state == State::answered && !asked_fallback(target)) return true;
+        return phase_ != Phase::read;
+    }
+
     void proceed() {
         if (done() || phase_ != Phase::read || replicas_.counted(summary_.replies) < plan_->needed) return;
+        // Fallback nodes cannot show that a key is absent which the replicas have failed to read.
+        if (saw_storage_failure_ && !joined_.cell() && !any_replica_answered()) return;
         if constexpr (has_deadlines<C>) replace_expired();
         joined_version_ = joined_.version();
         const bool all_agree = count_agreeing() == summary_.replies;
@@ -263,6 +275,7 @@ private:
     Phase phase_ = Phase::read;
     bool asking_ = false;
     bool saw_corruption_ = false;
+    bool saw_storage_failure_ = false;
     JoinedCell<C> joined_{};
     std::size_t joined_version_ = JoinedCell<C>::nothing; // of joined_
     std::array<std::size_t, copies> versions_{};          // what JoinedCell::add returned for each target
