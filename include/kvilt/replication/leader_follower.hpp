@@ -45,7 +45,7 @@ struct LeaderFollower {
 
     /// Options for leader-based replication. Set them through the `.replication` field of the store's options.
     struct Options {
-        /// The number of recent writes that the leader remembers for each replica group. A follower that has missed no
+        /// The number of recent writes that a node remembers for each replica group. A follower that has missed no
         /// more than this many writes catches up without a full scan. A higher value uses more memory.
         std::size_t recent_writes_max = 256;
 

@@ -118,4 +118,45 @@ TEST_CASE("a leader that cannot read a key hands over until a replica can") {
     overwrite_all(store, 1);
 }
 
+TEST_CASE("fallback nodes do not report a key as absent that no replica can read") {
+    using Store = presets::Dynamo;
+    MemoryWorld world;
+    Store store = Store::open("ring", small<Store>(5), world.environment()).value();
+    store.put("k", "v").value();
+    store.flush().value();
+    world.inject({.kind = CallKind::read, .for_ever = true, .path = "/table-"});
+    CHECK_FALSE(store.get("k").has_value());
+}
+
+TEST_CASE("a failover does not scan the data to catch up a follower that is slightly behind") {
+    using Store = presets::DynamoDb;
+    for (const std::uint32_t behind : {1U, 2U}) {
+        MemoryWorld world;
+        const auto open = [&] { return Store::open("ring", {}, world.environment()).value(); };
+        const auto read_absent_keys = [](Store& store) {
+            for (int n = 0; n < keys; ++n) REQUIRE_FALSE(store.get(key(-1 - n)).value());
+        };
+        for (int run = 0; run < 2; ++run) { // reads start terms that not every follower hears of
+            Store store = open();
+            for (int n = 0; run == 0 && n < 300; ++n) store.put(key(n), std::string(5000, 'v')).value();
+            read_absent_keys(store);
+            store.flush().value();
+            store.close().value();
+        }
+        Store store = open();
+        read_absent_keys(store);
+        world.inject({.kind = CallKind::write, .for_ever = true, .path = directory({behind})});
+        for (int n = 0; n < keys; ++n) store.put(key(n), "new").value();
+        world.clear_faults();
+        store.resume().value();
+        store.cluster().stop(NodeId{0}).value();
+        std::uint64_t bytes_read = 0;
+        world.on_call(
+            [&](const Call& call) { bytes_read += call.done && call.kind == CallKind::read ? call.bytes : 0; });
+        for (int n = 0; n < keys; ++n) CHECK(store.get(key(n)).value() == "new");
+        world.on_call({});
+        CHECK(bytes_read < 50'000);
+    }
+}
+
 } // namespace storage_errors

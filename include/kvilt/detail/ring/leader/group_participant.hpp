@@ -55,6 +55,7 @@ public:
         known_leader_ = parent.known_leader_;
         failures_at_election_ = parent.failures_at_election_;
         recent_ = parent.recent_.part(shards_, shard_of);
+        recent_end_ = parent.recent_end_;
         leading_term_.store(parent.leading_term(), std::memory_order_release);
     }
     // Call when some keys of this group have split off into another group.
@@ -123,11 +124,14 @@ public:
         TermHistory history = state_.history();
         std::uint64_t floor = state_.position().sequence;
         history.begin(term, floor + 1);
-        if (state_.incomplete()) KVILT_TRY(adopt_unordered_writes(term, floor));
+        const bool was_incomplete = state_.incomplete();
+        resume_recent_writes();
+        if (was_incomplete) KVILT_TRY(adopt_unordered_writes(term, floor));
         EngineBatch records;
         KVILT_TRY(state_.advance_to(records, {term, floor + 1}, false, history));
         KVILT_TRY(state_.make_durable());
-        recent_.begin(floor);
+        if (was_incomplete) recent_.begin(floor);
+        recent_end_ = state_.position();
         failures_at_election_ = replica_store_.engine().failures();
         leading_term_.store(term, std::memory_order_release);
         return make_status(true);
@@ -321,7 +325,6 @@ private:
             if (replica_store_.engine().failures() != failures) step_down();
             return written;
         }
-        recent_.add(at.sequence, shard, key, cell.stamp.size() + cell.value.size());
         return {};
     }
 
@@ -330,9 +333,19 @@ private:
         KVILT_ASSERT(at == (Position{state_.position().term, state_.position().sequence + 1})); // invariant 2
         KVILT_ASSERT(!state_.incomplete() && at.term == state_.voted_for().term);               // invariant 3
         records.add(replica_store_.stored(shard, key), cell);
+        resume_recent_writes();
         KVILT_TRY(state_.advance_to(records, at));
         replica_store_.tree().mark_dirty(shard, key);
+        recent_.add(at.sequence, shard, key, cell.stamp.size() + cell.value.size());
+        recent_end_ = at;
         return {};
+    }
+
+    // Call before extending recent_. It starts afresh if the position has changed without it, as after a restart.
+    void resume_recent_writes() {
+        if (recent_end_ == state_.position()) return;
+        recent_.begin(state_.history().last_write(state_.position()));
+        recent_end_ = state_.position();
     }
 
     bool at_end(const Cursor& cursor) const noexcept { return cursor.shard >= shards_.size(); }
@@ -418,10 +431,17 @@ private:
             return failure(Errc::corruption, "catch up", "the term history is malformed");
         EngineBatch records;
         KVILT_TRY(add_cells(cells, records, [](const payload::Entry&) {}));
+        resume_recent_writes();
         KVILT_TRY(state_.advance_to(records, chunk.to, false, history));
         payload::for_each_cell(
             cells, [&](const payload::Entry& entry) { replica_store_.tree().mark_dirty(entry.shard, entry.key); });
         session_.reset();
+        if (chunk.step != CatchUpChunk::Step::whole) return make_status(true);
+        // The cells are not in order. Dating them all at the end can only make this node send more than it must.
+        payload::for_each_cell(cells, [&](const payload::Entry& entry) {
+            recent_.add(chunk.to.sequence, entry.shard, entry.key, entry.cell.stamp.size() + entry.cell.value.size());
+        });
+        recent_end_ = chunk.to;
         return make_status(true);
     }
 
@@ -444,7 +464,8 @@ private:
     std::span<const ShardId> shards_;
     ReplicaStore<P>& replica_store_;
     GroupState<P> state_;
-    RecentWrites recent_;
+    RecentWrites recent_;   // followers keep them too, so that a failover needs no scan
+    Position recent_end_{}; // the position that recent_ leads up to
     Position synced_{};
     Position offered_{}; // the latest write that this node has been asked to append
     std::uint32_t failures_at_election_ = 0;

@@ -59,6 +59,12 @@ public:
         return std::nullopt;
     }
 
+    // Returns the sequence number of `end`, less the trailing terms that consist only of their start.
+    std::uint64_t last_write(Position end) const noexcept {
+        for (std::size_t n = terms_.size(); n-- != 0 && terms_[n].first == end.sequence;) --end.sequence;
+        return end.sequence;
+    }
+
     // Removes the terms that began after `end`.
     void truncate(Position end) {
         while (!terms_.empty() && terms_.back().first > end.sequence) terms_.pop_back();

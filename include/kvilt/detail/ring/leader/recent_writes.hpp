@@ -1,4 +1,4 @@
-// The keys that a leader wrote most recently, so that a slightly lagging follower can catch up without a scan.
+// The keys that a replica wrote most recently, so that a slightly lagging follower can catch up without a scan.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
