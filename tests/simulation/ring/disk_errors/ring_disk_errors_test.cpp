@@ -58,6 +58,11 @@ TEST_CASE("a leader whose sync of a member table fails does not reuse a position
     CHECK(sound<ring::linearizable>(sim::RingChecker<Ring::Parts>().check(simulation)) == "");
 }
 
+TEST_CASE("replicas converge although a restarted coordinator repeats a timestamp") {
+    ring::Simulation<Single> simulation(storm<Single>(6215));
+    CHECK(sound<ring::converges>(sim::RingChecker<Single::Parts>().check(simulation)) == "");
+}
+
 // `change` modifies each message as it is sent.
 template <class Ring>
 void expect_bug_found(ring::Campaign<Ring> campaign, void (*change)(Message&)) {

@@ -18,7 +18,9 @@ namespace kvilt::sim {
 //
 // 1. Each engine satisfies engine::InvariantChecker, and stores only well-formed cells.
 // 2. A term of a group has at most one leader.
-// 3. A stamp of a key always stands for the same values, on every node.
+// 3. A stamp of a key always stands for the same values, on every node. The exception is a timestamp from a node with a
+//    clock of its own, once any node has restarted: only replicas record timestamps, so a coordinator can repeat one.
+//    The conflict policy then breaks the tie by value.
 // 4. No write appears twice among the siblings of a key. Simulated clients never repeat a value.
 // 5. While a node runs, its fence epoch never decreases.
 // 6. Without leaders, each cell that a running node stores covers the previous one, unless that could be purged.
@@ -35,6 +37,7 @@ public:
         if (!node.is_serving() || !violation_.empty()) return;
         auto& member = node.member();
         Seen& seen = seen_[node.self()];
+        if (node.runs() > 1 && has_own_timestamps()) stamps_may_repeat_ = true;
         if (seen.run != node.runs()) seen = {.run = node.runs()};
         if (std::exchange(seen.writes, member.metadata().writes()) == member.metadata().writes()) return;
         violation_ = engine::check_invariants(member.engine());
@@ -47,6 +50,10 @@ public:
 
 private:
     using C = typename Ring::Conflict;
+
+    static bool has_own_timestamps() {
+        return !Ring::has_leader && !C::needs_current_value && !cluster::ClockOf<C>::type::shared;
+    }
 
     struct Seen {
         std::uint64_t run = 0;
@@ -73,7 +80,8 @@ private:
 
     void check_cell(const std::string& key, const Cell& cell, Seen& seen) {
         if (!C::well_formed(cell)) return require(false, "a cell is malformed");
-        require(values_.try_emplace({key, std::string(cell.stamp)}, cell.value).first->second == cell.value,
+        require(stamps_may_repeat_ ||
+                    values_.try_emplace({key, std::string(cell.stamp)}, cell.value).first->second == cell.value,
                 "a stamp has been used twice");
         std::vector<Bytes> siblings;
         C::for_each_value(cell, [&](Bytes value) {
@@ -90,6 +98,7 @@ private:
     std::map<NodeId, Seen> seen_{};
     std::map<std::pair<std::string, std::uint64_t>, NodeId> leaders_{};   // by key and term
     std::map<std::pair<std::string, std::string>, std::string> values_{}; // by key and stamp
+    bool stamps_may_repeat_ = false;
     std::string violation_{};
 };
 
