@@ -58,6 +58,12 @@ TEST_CASE("a leader whose sync of a member table fails does not reuse a position
     CHECK(sound<ring::linearizable>(sim::RingChecker<Ring::Parts>().check(simulation)) == "");
 }
 
+TEST_CASE("a node whose sync of a vote fails does not go on to lead an earlier term") {
+    using Ring = churn::Of<conflict::Overwrite, replication::LeaderFollower<3>>;
+    ring::Simulation<Ring> simulation(added_to(churn::with_faults<Ring>(2921)));
+    CHECK(sound<ring::linearizable>(sim::RingChecker<Ring::Parts>().check(simulation)) == "");
+}
+
 TEST_CASE("replicas converge although a restarted coordinator repeats a timestamp") {
     ring::Simulation<Single> simulation(storm<Single>(6215));
     CHECK(sound<ring::converges>(sim::RingChecker<Single::Parts>().check(simulation)) == "");

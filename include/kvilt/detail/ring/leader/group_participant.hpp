@@ -108,7 +108,7 @@ public:
         if (is_replica_ && (candidate ? state_.position() < at : at < state_.position())) return make_status(false);
         if (asked.term < voted_for.term || (asked.term == voted_for.term && asked != voted_for))
             return make_status(false);
-        if (asked != voted_for) KVILT_TRY(grant_vote(asked));
+        if (asked != voted_for || !state_.is_vote_durable()) KVILT_TRY(grant_vote(asked));
         return make_status(true);
     }
 

@@ -31,13 +31,19 @@ public:
     Result<void> reload_after_failure() { return loaded_ ? Result<void>() : load(); }
 
     const Leader& voted_for() const noexcept { return voted_for_; }
+    bool is_vote_durable() const noexcept { return is_vote_durable_; }
     const Position& position() const noexcept { return position_; }
     bool incomplete() const noexcept { return incomplete_; }
     const TermHistory& history() const noexcept { return history_; }
 
     // Makes the vote durable, along with everything written before it.
     Result<void> set_voted_for(const Leader& leader) {
-        KVILT_TRY(metadata_.write_durably(vote_record(group_), pack(leader)));
+        Result<void> written = metadata_.write_durably(vote_record(group_), pack(leader));
+        is_vote_durable_ = written.has_value();
+        if (!written) {
+            loaded_ = false;
+            return written;
+        }
         voted_for_ = leader;
         return {};
     }
@@ -115,6 +121,7 @@ private:
     Position position_{};
     bool incomplete_ = false;
     TermHistory history_{};
+    bool is_vote_durable_ = true;
     bool loaded_ = false;
 };
 
