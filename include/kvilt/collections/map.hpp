@@ -225,7 +225,7 @@ public:
 
     /// Reads, modifies and writes back the value of `key` on a ring with `conflict::VectorClock<>`.
     ///
-    ///     carts.update("ann", unite, [](Cart& cart) { cart.insert("milk"); });
+    ///     carts.update("ann", unite, [](std::optional<Cart>& cart) { (cart ? *cart : cart.emplace()).add("tea"); });
     ///
     /// `merge` turns the key's siblings into one value first. The arguments and the cost are as in Writes::update().
     ///
