@@ -101,7 +101,7 @@ TEST_CASE("health() names a node that rejects writes and gives the reason") {
     (void)store.sync();
     CHECK(kinds(store) == Kinds{{ProblemKind::node_read_only, 2}});
     has(text(store, ProblemKind::node_read_only), "node 2 is read-only: ");
-    has(text(store, ProblemKind::node_read_only), "resume()");
+    has(text(store, ProblemKind::node_read_only), "maintain() tries to resume");
     world.clear_faults();
     store.resume().value();
     CHECK(kinds(store).empty());
