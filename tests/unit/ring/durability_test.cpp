@@ -1,4 +1,4 @@
-// What the documented rings promise about puts and erases after a killed process or a power loss.
+// Tests the documented rings' guarantees for puts and erases after a killed process or a power loss.
 #include "../../rings.hpp"
 #include "isolation/slow_world.hpp"
 

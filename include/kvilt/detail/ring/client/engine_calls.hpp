@@ -20,7 +20,7 @@ class EngineCalls {
 public:
     using Act = kvilt::detail::FunctionRef<Result<void>(engine::EngineOf<typename Ring::P>&)>;
 
-    // `plan` is that of a write at the standard level. No write has been acknowledged by fewer than `acks_min` nodes.
+    // `plan` describes a write at the standard level. No write has been acknowledged by fewer than `acks_min` nodes.
     EngineCalls(const RingNodes<Ring>& nodes, Executor* executor, const WritePlan& plan, std::size_t acks_min)
         : nodes_(nodes), executor_(nodes.supervisor() != nullptr ? executor : nullptr), plan_(plan),
           acks_min_(acks_min) {

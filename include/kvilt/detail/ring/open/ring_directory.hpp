@@ -45,7 +45,7 @@ public:
     // Checks whether the directory is back and, if so, locks it. Only the next open() brings it up to date.
     KVILT_DECL Result<void> retry();
 
-    // What open() found.
+    // The state that open() read from the directory.
     const std::optional<MemberTable>& members() const noexcept { return members_; }
     bool is_restored() const noexcept { return is_restored_; }
     // Whether the options lead to nodes outside the directory.

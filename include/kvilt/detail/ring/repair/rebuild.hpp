@@ -187,7 +187,7 @@ private:
         return std::unexpected(std::move(done).error());
     }
 
-    // Files that hold data are deleted only if the node's peers can deliver all of theirs.
+    // Files that hold data are deleted only if the node's peers can read all of their own data.
     Result<void> check_replaceable(NodeId node, bool could_open) {
         if (accepted_ == AcceptedLoss::everything) return {};
         if (!could_open)
