@@ -74,6 +74,8 @@ void run_on_disk(const std::string& name, const std::string& directory, const Ke
 } // namespace
 
 int main(int, char** arguments) {
+    memtable::detail::process_seed() = 1; // the counts of hash stores depend on which keys collide
+
     const std::string directory = arguments[1]; // an empty directory
     const Keys keys;
     Store<memtable::Hash<>> cache;
