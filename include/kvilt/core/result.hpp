@@ -117,13 +117,27 @@ public:
         return this->has_value();
     }
 
-    /// Comparing an Answer with a `bool` is a compile-time error, because a failed call could be mistaken for a valid
-    /// result.
-    template <std::same_as<bool> Bool>
-        requires is_condition
-    bool operator==(const Bool&) const noexcept {
-        return static_cast<bool>(*this);
+    // The base class's comparisons are ambiguous with their reversed forms when an operand has a derived type.
+
+    /// Compares the value with `other`, which is a value or another result. A failed Answer equals nothing.
+    ///
+    /// Comparing with a `bool` is a compile-time error, because a failed call could be mistaken for a valid result.
+    template <class U>
+    bool operator==(const U& other) const {
+        if constexpr (is_condition && std::same_as<U, bool>) {
+            return static_cast<bool>(*this);
+        } else if constexpr (requires { typename U::unexpected_type; }) {
+            return this->has_value() && other.has_value() && **this == *other;
+        } else if constexpr (std::is_integral_v<T> && std::is_integral_v<U>) {
+            return this->has_value() && std::cmp_equal(+**this, +other);
+        } else {
+            return this->has_value() && **this == other;
+        }
     }
+    /// Returns whether both operations succeeded with equal values.
+    bool operator==(const Base& other) const { return operator== <Base>(other); }
+    /// Returns whether the operation succeeded with a value equal to `other`.
+    bool operator==(const T& other) const { return operator== <T>(other); }
 
     /// Returns the value, or `fallback` if the operation failed.
     ///

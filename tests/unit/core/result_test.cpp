@@ -73,6 +73,34 @@ TEST_CASE("an Answer with a container can be tested for success, and hands its v
     static_assert(std::same_as<decltype(*Letters()), std::string>);
 }
 
+TEST_CASE("an Answer compares with values and results, from either side") {
+    const auto equal = [](const auto& a, const auto& b) { return a == b && b == a && !(a != b) && !(b != a); };
+    const auto differ = [](const auto& a, const auto& b) { return a != b && b != a && !(a == b) && !(b == a); };
+    using Count = Answer<std::uint64_t>;
+    const Count one(1);
+    const Count failed = failure(Errc::io, "read");
+    CHECK(one == 1U);
+    CHECK(equal(one, 1));
+    CHECK(equal(one, std::uint64_t{1}));
+    CHECK(equal(one, one));
+    CHECK(equal(one, Result<std::uint64_t>(1)));
+    CHECK(differ(one, 2));
+    CHECK(differ(one, failed));
+    CHECK(differ(failed, 0));
+    CHECK(differ(failed, failed));
+
+    using Text = std::optional<std::string>;
+    const Answer<Text> found = Text("x");
+    CHECK(equal(found, "x"));
+    CHECK(equal(found, std::string("x")));
+    CHECK(equal(found, Text("x")));
+    CHECK(equal(found, found));
+    CHECK(differ(found, std::nullopt));
+    CHECK(equal(Answer<Text>(), std::nullopt));
+    CHECK(equal(Answer<Text>(), Text()));
+    CHECK(differ(Answer<Text>(failure(Errc::io, "read")), std::nullopt));
+}
+
 TEST_CASE("an error prints its message and can be moved out of an exception") {
     Exception exception(refused().error());
     std::ostringstream stream;
