@@ -1,8 +1,11 @@
 #include "commands.hpp"
 
+#include <kvilt/codec/value_codec.hpp>
+#include <kvilt/conflict/crdt.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/env/posix.hpp>
+#include <kvilt/front/scan_range.hpp>
 
 #include "collection.hpp"
 #include "json.hpp"
@@ -50,11 +53,26 @@ void print_row(std::string json, const Cursor& entry) {
     std::cout << json << '\n';
 }
 
-void print_pair(Bytes key, const Cursor& entry) {
+// Shows a counter as a number, and a set as an array.
+void append_crdt(std::string& to, Bytes value) {
+    if (const auto count = kvilt::decode_value<std::int64_t>(value)) {
+        to += std::to_string(*count);
+        return;
+    }
+    const auto items = kvilt::decode_value<std::vector<std::string>>(value).value(); // the cursor has encoded it
+    to += '[';
+    for (const std::string& item : items) append_json_string(to += &item == items.data() ? "" : ",", item);
+    to += ']';
+}
+
+void print_pair(const StoreReader& store, Bytes key, const Cursor& entry) {
     std::string line = "{\"key\":";
     append_json_string(line, key);
     line += ",\"value\":";
-    append_json_string(line, entry.value());
+    if (format_of(store.formats(), "conflict") == kvilt::conflict::Crdt::format)
+        append_crdt(line, entry.value());
+    else
+        append_json_string(line, entry.value());
     print_row(line + '}', entry);
 }
 
@@ -187,7 +205,7 @@ Result<void> get(const Source& source, const std::string& collection, const std:
     if (collection == own_keys) {
         if (kvilt::is_row_key(key)) return kvilt::refuse_row_key();
         KVILT_TRY(for_each(*store, kvilt::between(key, key), [&](Bytes stored, const Cursor& entry) {
-            print_pair(stored, entry);
+            print_pair(*store, stored, entry);
             return found = true;
         }));
     } else {
@@ -209,7 +227,7 @@ Result<void> scan(const Source& source, const std::string& collection, std::uint
     if (collection == own_keys)
         return for_each_own(*store, [&](Bytes key, const Cursor& entry) {
             if (left == 0) return false;
-            print_pair(key, entry);
+            print_pair(*store, key, entry);
             return --left > 0;
         });
     KVILT_TRY_ASSIGN(rows, Collection::find(*store, collection));

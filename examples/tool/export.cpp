@@ -26,12 +26,15 @@ void restrict_output(const std::string& directory) {
 kvilt::Result<void> export_store(const Source& source) {
     KVILT_TRY_ASSIGN(store, StoreReader::open(source));
     const bool is_ring = !format_of(store->formats(), "replication").empty();
-    KVILT_TRY(store->scan(kvilt::all())->status()); // a ring may have too few nodes
+    KVILT_TRY_ASSIGN(has_siblings, store->has_siblings());
+    if (has_siblings)
+        std::cerr << "kvilt: warning: some keys have siblings. The export lists them all, but cannot be imported: "
+                     "to back up this ring, use kvilt::Backups in your program\n";
     restrict_output(source.directory);
     ExportWriter writer(std::cout);
     const Formats unreplicated{
         {"log", "log/1"}, {"table", "lsm/1"}, {"partition", "single"}, {"conflict", "overwrite"}};
-    KVILT_TRY(writer.begin(is_ring ? unreplicated : store->formats()));
+    KVILT_TRY(writer.begin(is_ring ? unreplicated : store->formats(), has_siblings));
     Progress progress;
     const bool to_terminal = ::isatty(STDOUT_FILENO) == 1;
     const auto show = [&](std::uint64_t entries) {
@@ -40,8 +43,6 @@ kvilt::Result<void> export_store(const Source& source) {
     for (std::size_t shard = 0; shard < std::max<std::size_t>(store->shards(), 1); ++shard)
         KVILT_TRY(writer.add_shard(*store->scan_shard(shard), show));
     progress.end();
-    if (writer.has_siblings())
-        std::cerr << "kvilt: warning: some keys have siblings. The export lists them all, but cannot be imported\n";
     return writer.finish();
 }
 

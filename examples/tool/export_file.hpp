@@ -42,7 +42,7 @@ public:
     explicit ExportWriter(std::ostream& out) : out_(out) {}
 
     // `stored` are the formats in the store's top-level manifest.
-    kvilt::Result<void> begin(const kvilt::engine::Formats& stored) {
+    kvilt::Result<void> begin(const kvilt::engine::Formats& stored, bool has_siblings = false) {
         const kvilt::engine::Formats formats = kvilt::salvaging::of_composition(stored);
         KVILT_TRY(check_export_formats(formats));
         line_ = std::string(export_magic) + std::to_string(export_version) + ",\"formats\":{";
@@ -53,6 +53,7 @@ public:
             line_ += ',';
         }
         line_.back() = '}';
+        if (has_siblings) line_ += ",\"siblings\":true";
         return end_line();
     }
 
@@ -63,7 +64,6 @@ public:
         KVILT_TRY(end_line());
         for (std::optional<std::string> previous; rows.next(); previous = rows.key()) {
             const bool is_sibling = previous == rows.key();
-            has_siblings_ |= is_sibling;
             append_json_string(line_ = is_sibling ? "{\"sibling\":" : "{\"key\":", rows.key());
             append_json_string(line_ += ",\"value\":", rows.value());
             if (const kvilt::Deadline deadline = kvilt::DeadlineStamp::read(rows.cell());
@@ -74,8 +74,6 @@ public:
         }
         return rows.status();
     }
-
-    bool has_siblings() const noexcept { return has_siblings_; }
 
     kvilt::Result<void> finish() {
         out_ << export_trailer(entries_, checksum_) << '\n' << std::flush;
@@ -100,7 +98,6 @@ private:
     std::uint64_t shards_ = 0;
     std::uint64_t entries_ = 0;
     std::uint64_t checksum_ = 0;
-    bool has_siblings_ = false;
 };
 
 // Creates a store from an export.
@@ -177,6 +174,9 @@ private:
             return refuse(Errc::incompatible, "the export has format version " + header->items[0].text +
                                                   ", but this tool reads only version " +
                                                   std::to_string(export_version));
+        if (header->names.back() == "siblings")
+            return refuse(Errc::siblings, "some keys have concurrent values, but a store can hold only one: merge them "
+                                          "in the ring's program and export it again; nothing was imported");
         if (header->items.size() != 2) return damaged("the header has no formats");
         const Json& formats = header->items[1];
         for (std::size_t n = 0; n < formats.names.size(); ++n)
@@ -197,10 +197,6 @@ private:
             if (in_.peek() != std::istream::traits_type::eof()) return damaged("more data follows the last line");
             return false;
         }
-        if (json->names[0] == "sibling")
-            return refuse(Errc::siblings, "the key at line " + std::to_string(lines_) +
-                                              " has concurrent values, but a store can hold only one: merge them in "
-                                              "the ring's program and export it again; nothing was imported");
         KVILT_TRY(json->names[0] == "shard" ? begin_shard(*json) : add_entry(*json));
         return true;
     }

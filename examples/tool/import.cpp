@@ -122,6 +122,9 @@ Result<void> import_rows(const std::string& directory, const std::string& name) 
         auto json = Json::parse(line);
         if (!json)
             written = refuse_import(Errc::invalid_argument, "invalid JSON");
+        else if (std::ranges::count(json->names, "@siblings") != 0)
+            written = refuse_import(Errc::siblings, "the key has concurrent values, but a store can hold only one: "
+                                                    "merge its rows into one without @siblings");
         else if (const auto deadline = take_deadline(*store, *json); !deadline)
             written = std::unexpected(deadline.error());
         else

@@ -1,5 +1,7 @@
 // Implements tool::StoreReader for a ring, by merging the replicas and hints in its nodes' files as a read at
 // level::all would. docs/decisions/0092-read-a-ring-from-its-files.md
+#include <kvilt/codec/value_codec.hpp>
+#include <kvilt/conflict/crdt.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
@@ -29,17 +31,24 @@ struct Conflicts {
     bool (*well_formed)(const Cell&);
     Cell (*join)(const Cell&, const Cell&, std::string&);
     Values (*values)(const Cell&);
+    bool total_order;
 
     template <class C>
     static Conflicts of() {
-        return {C::well_formed, C::join, values_of<C>};
+        return {C::well_formed, C::join, values_of<C>, C::total_order};
     }
 
     template <class C>
     static Values values_of(const Cell& cell) {
         namespace clocks = kvilt::conflict::detail;
         Values found;
-        if constexpr (!C::total_order) {
+        if constexpr (std::same_as<C, kvilt::conflict::Crdt>) {
+            const auto add = [&](Bytes value) { found.emplace(value, kvilt::no_deadline); };
+            C::for_each_value(cell, add);
+            // If a counter and a set were created concurrently under one key, that visited only the set.
+            if (const std::int64_t count = C::count(cell); !C::check_set(cell))
+                add(kvilt::ValueBytes<std::int64_t>(count));
+        } else if constexpr (!C::total_order) {
             for (clocks::SiblingCursor at(clocks::StampParts(cell.stamp).dots, cell.value); !at.done(); at.next()) {
                 Deadline& deadline = found[std::string(at.value())];
                 deadline = std::max(deadline, at.sibling().deadline);
@@ -57,6 +66,7 @@ Result<Conflicts> conflicts_for(const std::string& format) {
     if (format == "last_write_wins/1" || format == "expiring_last_write_wins/1")
         return Conflicts::of<LastWriteWins<>>();
     if (format == VectorClock<>::format) return Conflicts::of<VectorClock<>>();
+    if (format == Crdt::format) return Conflicts::of<Crdt>();
     if (format == Version::format) return Conflicts::of<Version>();
     if (format == LeaderOrder::format) return Conflicts::of<LeaderOrder>();
     return kvilt::failure(Errc::incompatible, "open ring",
@@ -251,6 +261,14 @@ public:
         return std::make_unique<RingCursor>(ring_, conflicts_, std::move(range));
     }
     std::unique_ptr<Cursor> scan_shard(std::size_t) const override { return scan(kvilt::all()); }
+
+    Result<bool> has_siblings() const override {
+        RingCursor rows(ring_, conflicts_, kvilt::all());
+        while (!conflicts_.total_order && rows.next())
+            if (rows.siblings() > 1) return true;
+        KVILT_TRY(rows.status());
+        return false;
+    }
 
     Result<std::uint64_t> verify() const override {
         std::uint64_t bytes = 0;

@@ -89,6 +89,8 @@ public:
     // Reads and verifies every file. Returns the number of bytes checked.
     virtual kvilt::Result<std::uint64_t> verify() const = 0;
     virtual DiskUse disk_use() const = 0;
+    // Whether any key has concurrent values. May read a whole ring, and fails if too few of its nodes are readable.
+    virtual kvilt::Result<bool> has_siblings() const { return false; }
     // Empty unless the store is a ring.
     virtual std::vector<NodeInfo> nodes() const { return {}; }
 

@@ -1,6 +1,7 @@
 // Wrote v14/rings/ into the working directory, when compiled with the headers of kvilt 0.14.0. It is not part of the
 // build. tests/unit/ring/golden_rings_test.cpp and tests/tool/ read the rings.
 #include <kvilt/backup.hpp>
+#include <kvilt/ring/crdt.hpp>
 
 #include "../rings.hpp"
 
@@ -61,7 +62,33 @@ void write_failover() {
     ring.close().value();
 }
 
+// Nodes 0 and 2 have each taken writes while they were alone. With `mixed`, one key becomes a counter and a set.
+void write_crdts(const std::string& directory, bool mixed) {
+    auto ring = create<Store<memtable::Art<>, log::Written, table::None, partition::Ring<>,
+                             replication::Quorum<3, 2, 2>, conflict::Crdt>>(directory);
+    Counters counters(ring);
+    Sets sets(ring);
+    for (const char* key : {"likes", "erased", "zero"}) counters.add(key, 5).value();
+    for (const char* key : {"cart", "emptied"}) sets.insert(key, "milk").value();
+    for (const NodeId node : {NodeId{1}, NodeId{2}}) ring.cluster().stop(node).value();
+    const RingWriteOptions alone{.level = ConsistencyLevel::one};
+    counters.add("likes", 2, alone).value();
+    counters.add("zero", -5, alone).value();
+    counters.erase("erased", alone).value();
+    for (const char* key : {"cart", "emptied"}) sets.remove(key, "milk", alone).value();
+    sets.insert("cart", "eggs", alone).value();
+    if (mixed) counters.add("both", 1, alone).value();
+    ring.cluster().stop(NodeId{0}).value();
+    ring.cluster().start(NodeId{2}).value();
+    counters.add("likes", -10, alone).value();
+    sets.insert("cart", "jam", alone).value();
+    if (mixed) sets.insert("both", "tea", alone).value();
+    ring.close().value();
+}
+
 int main() {
+    write_crdts("crdt", false);
+    write_crdts("crdt_mixed", true);
     write_hints();
     write_failover();
     write<documented::ReadmeRing>("readme");

@@ -43,15 +43,30 @@ def check_contents(tool, ring, more=()):
     code, text, err = run(tool, "export", ring)
     if ("twice", "first") in more:
         need(code == 0 and "siblings" in err and b'{"sibling":"twice","value":"second"}' in text, "siblings are lost")
-        refused(tool, "concurrent values", "import", "new", text=text)
+        refused(tool, "concurrent values", "import", "new", text=text.splitlines(True)[0])
+        need(not os.path.exists("new"), "a refused import leaves a directory")
     else:
         output(tool, "import", "new", text=text)
         need(output(tool, "export", "new") == text, f"the import of {ring} differs")
         need(rows(output(tool, "scan", "new", "-")) == found, f"the import of {ring} has other keys")
-        refused(tool, "", "import", "new", "-", text=output(tool, "get", "readme", "-", "twice"))
-        refused(tool, "", "import", "new", "names", text=b'{"key":1,"value":"x","@siblings":2}\n')
+        refused(tool, "@siblings", "import", "new", "-", text=output(tool, "get", "readme", "-", "twice"))
+        refused(tool, "concurrent values", "import", "new", "names", text=b'{"key":1,"value":"x","@siblings":2}\n')
         shutil.rmtree("new")
     need(files(ring) == before, f"the tool has changed {ring}")
+
+
+def check_crdts(tool):
+    expected = [("cart", ["eggs", "jam"]), ("likes", -3), ("zero", 0)]
+    found = rows(output(tool, "scan", "crdt", "-"))
+    need(found == expected, f"the counters and sets are {found}")
+    need(rows(output(tool, "get", "crdt_mixed", "-", "both")) == [("both", 1), ("both", ["tea"])], "a type is hidden")
+    refused(tool, "concurrent values", "import", "plain", text=run(tool, "export", "crdt_mixed")[1])
+    for command in "info", "ls", "stats":
+        output(tool, command, "crdt")
+    need(b"repairs them: 5" in output(tool, "verify", "crdt"), "verify misjudges counters and sets")
+    text = output(tool, "export", "crdt")
+    output(tool, "import", "plain", text=text)
+    need(output(tool, "export", "plain") == text and b'"entries":3,' in text, "the import of counters and sets differs")
 
 
 def damage(node):
@@ -104,6 +119,7 @@ def main():
         for ring in "readme", "dynamodb", "cassandra":
             check_faults(tool, ring, ring != "cassandra")
         check_other_disks(tool)
+        check_crdts(tool)
 
 
 if __name__ == "__main__":
