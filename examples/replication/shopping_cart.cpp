@@ -38,10 +38,12 @@ using Carts = assemble<partition::Ring<>, replication::Quorum<3, 2, 2, Mode::slo
 
 template <class Side>
 void add(Side side, const std::string& item) {
-    const auto cart = side.fetch("ann").value(); // the current values and their causal context
-    Items items = cart.values.empty() ? Items{} : read(cart.values.front());
-    items.insert(item);
-    (void)side.put("ann", write(items), {.context = cart.context}).value(); // supersedes only the versions read
+    const auto add_item = [&](std::optional<std::string>& cart) {
+        Items items = read(cart.value_or(""));
+        items.insert(item);
+        cart = write(items);
+    };
+    (void)side.update("ann", Union(), add_item).value(); // supersedes only the versions that it has read
 }
 
 } // namespace

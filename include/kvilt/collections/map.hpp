@@ -223,7 +223,7 @@ public:
         });
     }
 
-    /// Reads, modifies and writes back the value of `key` on a ring with `conflict::VectorClock<>`.
+    /// Reads, modifies and writes back the value of `key` on a ring with `conflict::VectorClock`.
     ///
     ///     carts.update("ann", unite, [](std::optional<Cart>& cart) { (cart ? *cart : cart.emplace()).add("tea"); });
     ///

@@ -263,7 +263,7 @@ public:
         return update_row(find_key(first, rest...), options, change);
     }
 
-    /// Reads, modifies and writes back a row on a ring with `conflict::VectorClock<>`.
+    /// Reads, modifies and writes back a row on a ring with `conflict::VectorClock`.
     ///
     /// `merge` turns the row's siblings into one row first. The arguments and the cost are as in Writes::update().
     ///

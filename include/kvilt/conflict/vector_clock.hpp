@@ -27,8 +27,8 @@ concept MergeFunction = requires(std::span<const Bytes> siblings) {
 /// Tracks causality with dotted version vectors and keeps concurrent writes as siblings, so that no acknowledged write
 /// is lost.
 ///
-/// To update a key, read it with `fetch()` and pass the returned context to the write. The write replaces only the
-/// values that the fetch saw. A put without a context is allowed, and adds a sibling if the key already has a value.
+/// To change a key, call `update()`, or pass the context from `fetch()` to a write. The write replaces only the values
+/// that were read. A put without a context is allowed, and adds a sibling if the key already has a value.
 ///
 /// Each stamp holds a version vector of all known writes, plus a *dot* for each value that identifies the write that
 /// created it. The vector has one entry for each incarnation of each node that has written the key. Entries are pruned
@@ -59,8 +59,8 @@ struct VectorClock {
     /// Whether siblings are merged for readers.
     static constexpr bool merges = !std::is_void_v<Merge>;
     /// Values can have a TTL. Reads can return siblings, unless there is a merge function.
-    static constexpr Capabilities provides =
-        Capabilities{Capability::expires} | Capabilities{Capability::siblings}.when(!merges);
+    static constexpr Capabilities provides{Capability::expires,
+                                           merges ? Capability::merged_siblings : Capability::siblings};
     /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
     /// Concurrent writes are not ordered; both are kept.

@@ -52,6 +52,8 @@ enum class Capability : std::uint8_t {
     total_order,
     /// Concurrent writes to a key are all kept, as siblings.
     siblings,
+    /// Concurrent writes to a key are all kept, but reads return their merge.
+    merged_siblings,
     /// SSTable blocks are compressed.
     compression,
     /// SSTable blocks are read through a block cache.
@@ -130,6 +132,7 @@ constexpr std::string_view name_of(Capability capability) noexcept {
                                           "replicated",
                                           "total_order",
                                           "siblings",
+                                          "merged_siblings",
                                           "compression",
                                           "block_cache",
                                           "threads_many",

@@ -150,7 +150,7 @@ public:
         return written;
     }
 
-    /// Reads, modifies and writes back the value of `key` on a ring with `conflict::VectorClock<>`.
+    /// Reads, modifies and writes back the value of `key` on a ring with `conflict::VectorClock`.
     ///
     ///     store.update<Cart>("ann", unite, [](Cart& cart) { cart.insert("milk"); });
     ///
@@ -160,7 +160,8 @@ public:
     /// @tparam Value The type that the value is stored as.
     /// @param key The key to update.
     /// @param merge Takes the siblings as a `std::vector<Value>` and returns one `Value`. It is called only if there
-    ///     are several, and must be commutative, associative and idempotent.
+    ///     are several, and must be commutative, associative and idempotent. It takes the place of the merge function
+    ///     of `conflict::VectorClock<Merge>`; to use that one, pass `Merge()`.
     /// @param change A function that takes a `Value&` and is called only if the key exists, or one that takes a
     ///     `std::optional<Value>&` and can also create or erase the key. It runs at most once, and returns `void`, or a
     ///     `bool` that says whether to write.

@@ -6,18 +6,32 @@
 #include <kvilt/detail/front/update_function.hpp>
 
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 namespace kvilt::detail {
 
+// Whether `Merge` is a conflict::MergeFunction, which works on encoded values, rather than a function of decoded ones.
+template <class Merge, class Value>
+concept MergesEncoded = !std::is_invocable_r_v<Value, Merge&, std::vector<Value>&> &&
+                        requires(Merge& merge, std::span<const Bytes> siblings) {
+                            { merge.merge(siblings) } -> std::same_as<std::string>;
+                        };
+
+// A callback for read_siblings() that receives every sibling, even if the conflict policy has a merge function.
+struct CollectUnmerged {
+    std::vector<std::string>& siblings;
+    void operator()(Bytes one) const { siblings.emplace_back(one); }
+};
+
 // Returns whether the call is valid, so that an invalid one produces a single diagnostic.
 template <class B, class Value, class Merge>
 consteval bool can_update_merged() {
-    constexpr bool has_siblings = Provides<B, Capability::siblings>;
-    constexpr bool merges = std::is_invocable_r_v<Value, Merge&, std::vector<Value>&>;
-    static_assert(has_siblings, "kvilt: update() with a merge function needs a ring with conflict::VectorClock<>. "
+    constexpr bool has_siblings = Provides<B, Capability::siblings> || Provides<B, Capability::merged_siblings>;
+    constexpr bool merges = std::is_invocable_r_v<Value, Merge&, std::vector<Value>&> || MergesEncoded<Merge, Value>;
+    static_assert(has_siblings, "kvilt: update() with a merge function needs a ring with conflict::VectorClock. "
                                 "Other stores return no siblings to merge.");
     static_assert(!has_siblings || merges,
                   "kvilt: the merge function of update() takes the siblings and returns one value, as in [](const "
@@ -32,8 +46,7 @@ Result<std::vector<std::string>> read_for_update(const B& backend, Bytes key, ty
         return failure(Errc::invalid_argument, "update", "update() reads the context itself: omit it, or call put()");
     for (;;) {
         std::vector<std::string> siblings;
-        KVILT_TRY_ASSIGN(context, backend.read_siblings(key, {.level = options.level},
-                                                        [&](Bytes one) { siblings.emplace_back(one); }));
+        KVILT_TRY_ASSIGN(context, backend.read_siblings(key, {.level = options.level}, CollectUnmerged{siblings}));
         options.context = std::move(context);
         if constexpr (Provides<B, Capability::expires>)
             if (!siblings.empty() && !options.has_deadline() && backend.ttl_state().in_use()) {
@@ -58,7 +71,15 @@ Result<bool> update_merged(const B& backend, Bytes key, Merge& merge, Change& ch
     }
     std::optional<Value> value;
     if (stored.size() == 1) value.emplace(std::move(siblings.front()));
-    if (stored.size() > 1) value.emplace(merge(siblings));
+    if (stored.size() > 1) {
+        if constexpr (MergesEncoded<Merge, Value>) {
+            const std::string encoded = merge.merge(std::vector<Bytes>(stored.begin(), stored.end()));
+            KVILT_TRY_ASSIGN(merged, decode(encoded));
+            value.emplace(std::move(merged));
+        } else {
+            value.emplace(merge(siblings));
+        }
+    }
     if (!detail::run_change(change, value) || (stored.empty() && !value)) return false;
     KVILT_TRY(write(value, options));
     return true;

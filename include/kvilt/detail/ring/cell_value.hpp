@@ -4,6 +4,7 @@
 #include <kvilt/backend/backend.hpp>
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/front/merging_update.hpp>
 
 #include <optional>
 #include <string>
@@ -42,10 +43,12 @@ Result<bool> use_value_of([[maybe_unused]] Bytes key, const Cell& cell, Use&& us
     return cluster::use_value<C>(cell, use);
 }
 
-// Calls use(Bytes) with each concurrent value, or once with their merge if the policy has one.
+// Calls use(Bytes) with each concurrent value, or once with their merge if the policy has one. update() brings its
+// own merge function, and so always gets each value.
 template <ConflictPolicy C, class Use>
 void for_each_sibling(const Cell& cell, Use&& use) {
-    if constexpr (requires(std::string& scratch) { C::merged(cell, scratch); }) {
+    constexpr bool wants_all = std::same_as<std::remove_cvref_t<Use>, kvilt::detail::CollectUnmerged>;
+    if constexpr (!wants_all && requires(std::string& scratch) { C::merged(cell, scratch); }) {
         std::string scratch;
         if (C::values(cell) != 0) use(C::merged(cell, scratch));
     } else {

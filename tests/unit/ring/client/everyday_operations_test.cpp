@@ -157,4 +157,22 @@ TEST_CASE("update() merges siblings, keeps their TTL, and loses no concurrent wr
     CHECK(scores.update(1, 2, best, [&](Score&) { store.close().value(); }).error() == Errc::closed);
 }
 
+TEST_CASE("update() uses the merge function that it is given, even if the conflict policy has one") {
+    ring::InMemory store;
+    const auto greatest = [](const std::vector<std::string>& siblings) { return std::ranges::max(siblings); };
+    const auto add_a = [](std::string& value) { value += 'a'; }; // a further merge would sort it to the front
+    const auto check = [&](auto&& keys, auto key) {
+        for (const char* value : {"c", "b"}) keys.put(key, value).value();
+        CHECK(keys.update(key, ring::UniteCharacters(), add_a).value());
+        CHECK(keys.get(key).value() == "bca");
+        CHECK(keys.update(key, greatest, [&](std::string&) { keys.put(key, "d").value(); }).value());
+        CHECK(keys.get(key).value() == "abcd");
+        CHECK(keys.update(key, greatest, add_a).value());
+        CHECK(keys.get(key).value() == "da");
+    };
+    check(store, "store");
+    check(store.via(NodeId{1}), "client");
+    check(Names::open(store, "names").value(), 1);
+}
+
 } // namespace everyday_operations
