@@ -69,6 +69,7 @@ void grow_and_shrink(Model model, std::uint32_t nodes, double imbalance_max) {
 TEST_CASE("a join moves at most the new node's share of the hash ring, and keeps the nodes balanced") {
     grow_and_shrink(Model::of<partition::Ring<>>(3, 3), 8, 1.05);
     grow_and_shrink(Model::of<partition::Ring<>>(3, 3), 32, 1.2);
+    grow_and_shrink(Model::of<partition::Ring<>>(2, 2), 8, 1.2);
     grow_and_shrink(Model::of<partition::Ring<>>(1, 1), 8, 1.2);
     grow_and_shrink(Model::of<partition::Ring<16>>(3, 3), 8, 1.2);
     grow_and_shrink(Model::of<partition::Ring<16>>(3, 3), 12, 1.3);
