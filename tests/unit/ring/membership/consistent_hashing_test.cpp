@@ -75,6 +75,7 @@ TEST_CASE("a join moves at most the new node's share of the hash ring, and keeps
     grow_and_shrink(Model::of<partition::Ring<16>>(3, 3), 12, 1.3);
     grow_and_shrink(Model::of<partition::Ring<16>>(2, 2), 8, 1.3);
     grow_and_shrink(Model::of<partition::Ring<16>>(1, 1), 4, 1.3);
+    grow_and_shrink(Model::of<partition::Ring<16>>(1, 1), 8, 2.4);   // has outgrown its arcs
     grow_and_shrink(Model::of<partition::Ring<16>>(20, 3), 22, 1.3); // begins unbalanced
 }
 
