@@ -77,7 +77,7 @@ private:
                         " is rejecting writes because its disk is full: free some space, or move the node to a larger "
                         "disk " +
                         (members_can_change<typename Cluster::Ring> ? "with replace() or " : "") +
-                        "by copying its directory while the store is closed");
+                        "by closing the store, copying its directory, and mounting the copy at the same path");
             if (!member.knows_members())
                 add(ProblemKind::node_outdated, node,
                     name_of(node) +
@@ -186,7 +186,7 @@ private:
     static constexpr const char* if_disk_stays_slow =
         members_can_change<typename Cluster::Ring>
             ? "; otherwise replace() it"
-            : "; otherwise stop() it, mount another disk at the same path and rebuild() it";
+            : "; otherwise close the store, mount another disk at the same path, reopen it and rebuild() the node";
 
     // Describes how many shards of a lost node are under-replicated or have no running replica, and the remedy.
     std::string describe_shards(NodeId node) const {
