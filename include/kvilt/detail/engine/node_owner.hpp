@@ -25,7 +25,9 @@ namespace kvilt::engine {
 //    renamed or unmounted, so the operator must confirm it by deleting the record.
 // 4. The record does not apply to a copy of the node's directory.
 // 5. A ring directory that was created in place of a missing one records only its path, because the original may
-// return.
+//    return.
+// 6. A ring that has lost its directory is recognized only by its path. A backup that is restored at that path is
+//    another ring, so it takes the path out of the records of the original's nodes.
 class NodeOwner {
 public:
     static constexpr const char* file_name = "OWNER";
@@ -46,6 +48,9 @@ public:
 
     // Durably records this store as the owner. Call it after check(), with the node's directory locked.
     KVILT_DECL Result<void> claim() const;
+
+    // For a node that this restored ring does not use: see invariant 6. The owner's next claim() undoes it.
+    KVILT_DECL Result<void> disown() const;
 
 private:
     struct Ownership {
@@ -73,6 +78,10 @@ private:
 
     // A damaged record is treated as absent, as if the node had been written by an earlier release.
     KVILT_DECL Result<std::optional<Ownership>> read() const;
+    KVILT_DECL Result<void> write(const Ownership& ownership) const;
+
+    // Whether `path` is a spelling of the store's path, which need not exist.
+    KVILT_DECL bool is_store_path(const std::string& path) const;
 
     KVILT_DECL std::unexpected<Error> owned_by_other(const std::string& owner) const;
 

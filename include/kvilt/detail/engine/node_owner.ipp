@@ -17,7 +17,13 @@ KVILT_DECL Result<void> NodeOwner::check() const {
         const bool copied = original ? *original != node : recorded->node_inode != node.inode;
         return copied ? Result<void>() : owned_by_other("the store in " + recorded->store);
     }
-    if (recorded->store_inode == 0 || (is_substitute() && recorded->store == store_)) return {};
+    const bool is_copy = recorded->node_inode != node.inode && recorded->node != node_;
+    if (known_ && identity_ == 0 && !is_copy && !is_store_path(recorded->store) && has_manifest(node_))
+        return failure(Errc::incompatible, "open node",
+                       store_ + " holds no readable store, and " + node_ + " belongs to the ring that was in " +
+                           recorded->store + ": check the path, and mount its disk. To continue with that ring's " +
+                           "data instead, remove the file " + file_name + " from each of its nodes");
+    if (recorded->store_inode == 0 || (is_substitute() && is_store_path(recorded->store))) return {};
     if (identity_ == 0 || recorded->store_inode == store.inode || recorded->node_inode != node.inode) return {};
     return failure(Errc::incompatible, "open node",
                    node_ + " belongs to a store that was last opened in " + recorded->store + ", and " + store_ +
@@ -33,10 +39,34 @@ KVILT_DECL Result<void> NodeOwner::claim() const {
     const Ownership wanted{is_substitute() ? 0 : store.inode, node.inode, store_, node_};
     KVILT_TRY_ASSIGN(recorded, read());
     if (recorded == wanted || (store == FileId() && recorded && recorded->store == store_)) return {};
+    return write(wanted);
+}
+
+KVILT_DECL Result<void> NodeOwner::disown() const {
+    KVILT_TRY_ASSIGN(recorded, read());
+    if (!recorded || !is_store_path(recorded->store)) return {};
+    KVILT_TRY_ASSIGN(lock, files_.lock(node_, LockMode::exclusive));
+    recorded->store += " before a backup was restored there";
+    return write(*recorded);
+}
+
+KVILT_DECL bool NodeOwner::is_store_path(const std::string& path) const {
+    std::string one = lexically_normal(path), other = lexically_normal(store_);
+    while (one != other) { // a symbolic link may lead to a common ancestor
+        if (const auto id = files_.identify(one)) return files_.identify(other) == *id;
+        const std::size_t slash = one.rfind('/');
+        if (slash == one.npos || !other.ends_with(Bytes(one).substr(slash))) return false;
+        other.resize(other.size() - (one.size() - slash));
+        one.resize(slash);
+    }
+    return true;
+}
+
+KVILT_DECL Result<void> NodeOwner::write(const Ownership& ownership) const {
     KVILT_TRY(detail::check_replaceable(files_, path()));
     std::string temporary = path() + ".new";
     KVILT_TRY_ASSIGN(file, detail::create_temporary(files_, temporary));
-    KVILT_TRY(file->write_at(0, wanted.encode()));
+    KVILT_TRY(file->write_at(0, ownership.encode()));
     KVILT_TRY(file->sync());
     KVILT_TRY(files_.rename(temporary, path()));
     return files_.sync_directory(node_);

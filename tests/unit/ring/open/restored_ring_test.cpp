@@ -10,10 +10,14 @@ namespace restored_ring {
 using namespace ring;
 
 template <class S>
-S open(MemoryWorld& world, const std::string& directory) {
+Result<S> try_open(MemoryWorld& world, const std::string& directory) {
     typename S::Options options;
     options.partition.nodes = {{.directory = "a"}, {.directory = "b"}, {.directory = "c"}};
-    return S::open(directory, options, world.environment()).value();
+    return S::open(directory, options, world.environment());
+}
+template <class S>
+S open(MemoryWorld& world, const std::string& directory) {
+    return try_open<S>(world, directory).value();
 }
 
 // Returns the number of nodes that are up.
@@ -91,6 +95,79 @@ TEST_CASE("the nodes of a restored ring can move to new disks, but not to the or
     CHECK(restored.cluster().nodes()[0].directory.ends_with("new"));
     CHECK(restored.get("before", level::all).value() == "1");
     CHECK(open<S>(world, "ring").get("before", level::all).value() == "1");
+}
+
+TEST_CASE("the original's nodes do not stand in for a restored ring whose directory is missing") {
+    using S = documented::ReadmeRing;
+    for (const std::string path : {"ring", "restored"})
+        for (const bool have_left : {false, true}) {
+            if (have_left && path != "ring") continue; // nothing leads to the original, so this would be a new ring
+            CAPTURE(path);
+            CAPTURE(have_left);
+            MemoryWorld world;
+            Backups backups("backups", world.environment());
+            auto live = open<S>(world, "ring");
+            live.put("before", "1").value();
+            for (std::uint32_t node = 0; have_left && node < 3; ++node) {
+                live.cluster().join({.directory = "new-" + std::to_string(node)}).value();
+                live.cluster().leave(NodeId{node}).value();
+            }
+            backups.add(live).value();
+            live.put("after", "1").value();
+            live.close().value();
+            world.files().rename("ring", "original").value();
+            backups.restore(path).value();
+            CHECK(check_restored(open<S>(world, path), path) == 3);
+
+            const auto is_refused = [&] {
+                const auto store = try_open<S>(world, path);
+                return !store && store.error().message().contains("holds no readable store");
+            };
+            world.files().rename(path, "unmounted").value();
+            CHECK(is_refused());
+            world.files().create_directory(path).value(); // a bare mount point
+            CHECK(is_refused());
+            remove_tree(world.files(), path).value();
+
+            world.files().rename("original", "ring").value();
+            CHECK(open<S>(world, "ring").contains("after").value());
+            remove_tree(world.files(), "ring").value();
+            CHECK(open<S>(world, "ring").contains("after").value());
+        }
+}
+
+TEST_CASE("a restored ring that has moved to the original's disks can lose its directory") {
+    using S = documented::ReadmeRing;
+    MemoryWorld world;
+    Backups backups("backups", world.environment());
+    auto store = open<S>(world, "ring");
+    backups.add(store).value();
+    store.close().value();
+    remove_tree(world.files(), "ring").value();
+    backups.restore("ring").value();
+    store = open<S>(world, "ring");
+    for (std::uint32_t node = 0; node < 3; ++node) {
+        const std::string disk(1, "abc"[node]);
+        lose_disk(world, disk);
+        store.cluster().replace(NodeId{node}, {.directory = disk}).value();
+    }
+    store.close().value();
+    open<S>(world, "ring").put("restored", "1").value();
+    remove_tree(world.files(), "ring").value();
+    CHECK(open<S>(world, "./ring/").contains("restored").value());
+}
+
+TEST_CASE("a ring that has lost its directory opens at another path only after confirmation") {
+    using S = documented::ReadmeRing;
+    MemoryWorld world;
+    open<S>(world, "ring").put("key", "1").value();
+    remove_tree(world.files(), "ring").value();
+    lose_disk(world, "c");
+    world.files().create_directory("other").value();
+    CHECK(!try_open<S>(world, "other"));
+    CHECK(world.files().list("c").value().empty());
+    for (const char* file : {"a/OWNER", "b/OWNER"}) world.files().remove(file).value();
+    CHECK(open<S>(world, "other").contains("key").value());
 }
 
 } // namespace restored_ring

@@ -12,12 +12,15 @@ constexpr int keys = 300;
 template <class Store>
 struct DamagedRing {
     std::unique_ptr<MemoryWorld> world = std::make_unique<MemoryWorld>();
+    std::unique_ptr<MemoryWorld> old_world{}; // has the first values
     std::optional<Store> store{};
 
     explicit DamagedRing(bool flushes = true) {
         open();
         for (int n = 0; n < keys; ++n) put(n, "old");
         flush();
+        store->sync().value();
+        old_world = world->crash(CrashChoice::nothing_unsynced());
         for (int n = 0; n < keys; ++n) n % 3 == 0 ? void(store->erase(key(n)).value()) : put(n, current(n));
         store->cluster().repair().value(); // purges the tombstones
         if (flushes) flush();
@@ -49,6 +52,22 @@ struct DamagedRing {
     }
     void damage_value(int node, int n) {
         flip(node, "", [n](const std::string& file) { return file.find(current(n)); });
+    }
+    // Destroys every version of the node's identity record.
+    void damage_identity(int node) {
+        flip(node, "table-", [](const std::string& file) { return file.find("ring"); });
+        for (int version = 0; version < 20; ++version)
+            flip(node, "log-", [](const std::string& file) {
+                const std::size_t at = file.find(Bytes("\0ring", 5));
+                return at == file.npos ? at : at + 1;
+            });
+    }
+    void put_back_old_copy(int node) {
+        const std::string directory = "ring/node-" + std::to_string(node) + "/";
+        lose_disk(*world, directory);
+        const std::vector<std::string> names = old_world->files().list(directory).value();
+        for (const std::string& name : names)
+            world->replace(directory + name, old_world->contents(directory + name).value()).value();
     }
 
     std::uint64_t maintain() {
@@ -153,6 +172,62 @@ TEST_CASE("a node that was rebuilt from damaged replicas does not vouch for the 
     ring.maintain();
     CHECK(ring.problems().contains("no intact replica"));
     CHECK(!ring.store->get(key(100)).has_value());
+}
+
+TEST_CASE_TEMPLATE("an old copy of a node brings no purged key back", Store, Careful, Leaders) {
+    DamagedRing<Store> ring;
+    ring.put_back_old_copy(0);
+    SUBCASE("if its identity record is damaged") {
+        ring.damage_identity(0);
+        ring.open();
+    }
+    SUBCASE("if its identity record is damaged and the operator accepts any loss") {
+        ring.damage_identity(0);
+        ring.open();
+        ring.store->cluster().rebuild(std::vector{NodeId{0}}).value();
+    }
+    SUBCASE("if the other nodes are too damaged to start") {
+        for (const int node : {1, 2}) ring.flip(node, "CURRENT", [](const std::string&) { return 12U; });
+        ring.open();
+        ring.store->cluster().rebuild(NodeId{0}).value();
+    }
+    SUBCASE("if the other nodes start later") {
+        for (const char* path : {"node-1", "node-2"}) ring.world->inject({.for_ever = true, .path = path});
+        ring.open();
+        ring.world->clear_faults();
+        ring.maintain();
+        CHECK(ring.problems().contains("node 0 is older"));
+        ring.store->cluster().rebuild(NodeId{0}).value();
+    }
+    ring.maintain();
+    ring.check_healed();
+}
+
+TEST_CASE("a node that has lost its identity record is used only as a last resort") {
+    DamagedRing<Careful> ring(/*flushes=*/false);
+    bool others_start = true;
+    SUBCASE("after rebuild()") {}
+    SUBCASE("after confirmation, if no node can start") { others_start = false; }
+    ring.open();
+    ring.flush();
+    ring.store.reset();
+    ring.damage_identity(0);
+    for (const int node : {1, 2}) ring.damage_value(node, 100);
+    if (others_start) {
+        ring.open();
+        ring.maintain();
+        CHECK(ring.problems().contains("node 0 may be an old copy"));
+        ring.store->cluster().rebuild(std::vector{NodeId{0}}).value();
+    } else {
+        for (const int node : {1, 2}) ring.flip(node, "CURRENT", [](const std::string&) { return 12U; });
+        const auto refused = Careful::open("ring", {}, ring.world->environment());
+        REQUIRE(!refused);
+        CHECK(refused.error().message().contains("ring/KVILT-ACCEPT-STALE"));
+        ring.world->replace("ring/KVILT-ACCEPT-STALE", "").value();
+        ring.open();
+    }
+    ring.maintain();
+    ring.check_healed();
 }
 
 TEST_CASE("a damaged node keeps running while another node cannot write") {

@@ -29,6 +29,8 @@ public:
     // See engine::NodeOwner.
     KVILT_DECL Result<void> check_owner(NodeId node) const;
     KVILT_DECL Result<void> claim(NodeId node) const;
+    // For a restored ring. Keeps the original's nodes from standing in for it if its directory goes missing.
+    KVILT_DECL void disown_original_nodes() const;
     const std::vector<std::string>& all() const noexcept { return paths_; }
     // In the member table, "./" stands for the store's directory.
     KVILT_DECL std::string path_of(NodeId node, const NodeSpec& spec) const;

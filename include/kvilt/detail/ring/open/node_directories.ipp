@@ -45,6 +45,23 @@ KVILT_DECL Result<void> NodeDirectories::claim(NodeId node) const {
     return root_->owner_of(*files, of(node)).claim();
 }
 
+KVILT_DECL void NodeDirectories::disown_original_nodes() const {
+    KVILT_ASSERT(root_->is_restored());
+    std::vector<std::string> found = root_->listed();
+    for (std::size_t next = 0; next < found.size(); ++next) {
+        const std::string directory = found[next];
+        if (!is_within(directory, store_) && std::find(paths_.begin(), paths_.end(), directory) == paths_.end()) {
+            if (const auto files = root_->files_at(directory))
+                (void)root_->owner_of(**files, directory).disown(); // one node is enough, and each open() tries again
+            if (const auto table = table_left_in(directory))
+                for (const MemberTable::Member& member : table->members)
+                    if (std::string path = path_of(NodeId{0}, member.spec);
+                        std::find(found.begin(), found.end(), path) == found.end())
+                        found.push_back(std::move(path));
+        }
+    }
+}
+
 KVILT_DECL std::optional<MemberTable> NodeDirectories::table_left_in(const std::string& directory) const {
     const auto files = root_->files_at(directory);
     if (!files) return std::nullopt;

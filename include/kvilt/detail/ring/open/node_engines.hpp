@@ -9,6 +9,7 @@
 #include <kvilt/detail/ring/open/node_directories.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
+#include <kvilt/detail/ring/repair/replica_source.hpp>
 #include <kvilt/env/posix.hpp>
 
 #include <algorithm>
@@ -67,6 +68,7 @@ public:
             KVILT_TRY(root_->create_manifest(std::move(formats), ring_identity_->ring_id(), all_nodes_opened_));
             if (table.version > (root_->members() ? root_->members()->version : 0))
                 (void)save_members(table); // on failure, the next open finds the table in the nodes again
+            if (root_->is_restored()) directories_.disown_original_nodes();
             ring_exists_ = true;
         }
         return {};
@@ -133,6 +135,13 @@ public:
         KVILT_TRY(check_not_hung(node));
         KVILT_TRY_ASSIGN(isolated, isolated_file_system(node));
         return (isolated != nullptr ? *isolated : files()).open_directory(directory_of(node));
+    }
+    // Gives a ReplicaSource access to the node's files.
+    Result<ReplicaSource::Access> access_to(NodeId node) const
+        requires P::on_disk
+    {
+        KVILT_TRY_ASSIGN(disk, files_of(node));
+        return ReplicaSource::Access{std::move(disk), directory_of(node), decompressor(), P::tables};
     }
     // Creates an engine in a subdirectory of the node, whose name starts with a slash.
     Result<std::unique_ptr<Engine>> create_engine_below(NodeId node, const char* subdirectory) const
@@ -255,6 +264,13 @@ protected:
         return false;
     }
 
+    // A new ring creates none of its nodes if one of their directories belongs to another store.
+    Result<void> check_owners() const {
+        for (std::uint32_t node = 0; node < directories_.all().size(); ++node)
+            KVILT_TRY(directories_.check_owner(NodeId{node}));
+        return {};
+    }
+
     // If no engine is open, returns the error of the first member.
     Result<void> check_any_open(const PlacementBase& placement) const {
         for (const auto& engine : engines_)
@@ -336,6 +352,11 @@ protected:
                 if (auto loaded = ring_identity_->load(NodeId{node}, *engines_[node], directory_of(NodeId{node}));
                     !loaded)
                     KVILT_TRY(go_on_without(NodeId{node}, std::move(loaded).error()));
+        if (damaged_nodes() < 2) return {}; // open() does not wait for a single node to be read or repaired
+        for (std::uint32_t node = 0; node < engines_.size(); ++node)
+            if (engines_[node] == nullptr && *down_reason_[node] == Errc::corruption)
+                if (auto loaded = load_damaged_identity(NodeId{node}); !loaded && loaded.error() == Errc::incompatible)
+                    return loaded;
         return {};
     }
 
@@ -380,6 +401,21 @@ private:
         if constexpr (P::Threads::many && P::on_disk)
             if (disks_ != nullptr) return disks_->file_system_for(files().absolute(directory_of(node)));
         return std::unique_ptr<FileSystem>();
+    }
+
+    static salvaging::Decompressor decompressor() {
+        if constexpr (requires { typename P::Table::Compression; })
+            return salvaging::Decompressor::of<typename P::Table::Compression>();
+        else
+            return salvaging::Decompressor::of<compression::None>();
+    }
+
+    // Damaged nodes may be the only ones to know that another node is outdated.
+    Result<void> load_damaged_identity(NodeId node) {
+        KVILT_TRY_ASSIGN(access, access_to(node));
+        ReplicaSource source(node, std::move(access));
+        KVILT_TRY(source.load_metadata());
+        return ring_identity_->load_salvaged(node, source.identity(), directory_of(node));
     }
 
     static Error incomplete_error(NodeId node) {

@@ -116,6 +116,7 @@ public:
             if (ring_exists_ && options_.error_if_exists) return engine::store_exists(root_->path());
             if (ring_exists_ && !root_->manifest()) root_->set_substitute();
             if (!ring_exists_ && this->watch_ != nullptr) this->watch_->wait_for_all();
+            if (!ring_exists_) KVILT_TRY(this->check_owners());
         }
         KVILT_TRY(this->open_all(placement));
         if constexpr (P::on_disk) {

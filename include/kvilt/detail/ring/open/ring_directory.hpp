@@ -17,7 +17,7 @@ namespace kvilt::cluster {
 // 3. A missing directory is created again only once all nodes have opened, because its disk may be unmounted.
 class RingDirectory {
 public:
-    // Confirms that a minority of the nodes may open. An empty directory cannot, because it may be a mount point.
+    // Confirms that possibly stale nodes may open. An empty directory cannot, because it may be a mount point.
     static constexpr const char* confirmation_name = "KVILT-ACCEPT-STALE";
 
     KVILT_DECL RingDirectory(const std::string& directory, const Environment& environment);
@@ -48,6 +48,8 @@ public:
     // The state that open() read from the directory.
     const std::optional<MemberTable>& members() const noexcept { return members_; }
     bool is_restored() const noexcept { return is_restored_; }
+    // The node directories according to the options.
+    const std::vector<std::string>& listed() const noexcept { return listed_; }
     // Whether the options lead to nodes outside the directory.
     bool is_dispensable() const noexcept { return ring_exists_ && lists_external_node_ && !is_restored_; }
 
@@ -91,6 +93,7 @@ private:
     std::optional<engine::ManifestState> manifest_{};
     std::optional<MemberTable> members_{};
     engine::NodeOwner::KnownStore owner_{};
+    std::vector<std::string> listed_{};
     bool lists_external_node_ = false;
     bool ring_exists_ = false;
     bool is_restored_ = false;

@@ -56,13 +56,12 @@ KVILT_DECL Result<void> RingDirectory::open(engine::DirectoryOptions options, co
 }
 
 KVILT_DECL Result<bool> RingDirectory::find_any_node(const NodeList& listed) {
-    std::vector<std::string> directories;
     const NodeList nodes = listed.empty() ? NodeList(std::vector<NodeSpec>(3)) : listed;
     for (const NodeSpec& node : nodes) {
-        directories.push_back(node.directory.empty() ? path() + "/node-" + std::to_string(directories.size())
-                                                     : files_->absolute(node.directory));
-        lists_external_node_ = lists_external_node_ || !is_within(directories.back(), path());
-        (void)files_at(directories.back()); // so that a DiskWatch knows the alternatives to a hung disk
+        listed_.push_back(node.directory.empty() ? path() + "/node-" + std::to_string(listed_.size())
+                                                 : files_->absolute(node.directory));
+        lists_external_node_ = lists_external_node_ || !is_within(listed_.back(), path());
+        (void)files_at(listed_.back()); // so that a DiskWatch knows the alternatives to a hung disk
     }
     const auto holds_node = [&](const std::string& directory) -> Result<bool> {
         KVILT_TRY_ASSIGN(files, files_at(directory));
@@ -70,7 +69,7 @@ KVILT_DECL Result<bool> RingDirectory::find_any_node(const NodeList& listed) {
         return there || MembersFile::for_departed_node(*files, directory, path()).read().value_or(std::nullopt);
     };
     Result<bool> found = false;
-    for (const std::string& directory : directories) {
+    for (const std::string& directory : listed_) {
         Result<bool> here = holds_node(directory);
         if (here && *here) return true;
         if (!here && found) found = std::move(here);
@@ -95,10 +94,10 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
             kvilt::detail::read_head(*files, engine::Manifest::current_path(path()), 64).value_or(""));
     }
     if (!known && !disk.manifest && (known.error() == Errc::incompatible || is_unfinished_copy_)) KVILT_TRY(known);
-    KVILT_TRY_ASSIGN(id, files->identify(path()));
-    owner_.id = id;
     KVILT_TRY_ASSIGN(is_restored, files->exists(path() + "/" + kvilt::detail::restored_name));
     is_restored_ = is_restored;
+    KVILT_TRY_ASSIGN(id, files->identify(path()));
+    owner_.id = id;
     KVILT_TRY_ASSIGN(table, MembersFile(*files, path()).read());
     members_ = std::move(table);
     if (!disk.manifest || disk_.lock == nullptr) KVILT_TRY(known);

@@ -107,11 +107,12 @@ public:
         return adopt(node, stored, directory);
     }
 
-    // Like load() and check_current(), for a record that was read from the files of a damaged node.
-    Result<void> admit(NodeId node, Bytes encoded, const std::string& directory) {
+    // Like load(), for a record that was read from the files of a damaged node. It is empty if none has survived.
+    Result<void> load_salvaged(NodeId node, Bytes encoded, const std::string& directory) {
+        own_generations_[node.number] = 0;
+        if (encoded.empty()) return {};
         auto stored = RingRecord::decode(encoded, initial_nodes_);
-        KVILT_TRY(adopt(node, stored, directory));
-        return check_current(node);
+        return adopt(node, stored, directory);
     }
 
     static Result<void> refuse_copies(const std::string& directory, std::size_t stored, std::size_t wanted) {

@@ -7,6 +7,8 @@
 //    write. They may be damaged elsewhere, even so badly that they cannot start. If there are none, the node keeps its
 //    damaged files, and reads of the range keep failing on it.
 // 4. The node serves no requests and casts no votes during the repair.
+// 5. A node that has lost its identity record is unidentified: it may be an old copy that still has purged keys, or
+//    belong to another ring. All of its records count as lost, unless the caller trusts such nodes as a last resort.
 #pragma once
 
 #include <kvilt/detail/ring/repair/dirty_replicas.hpp>
@@ -22,8 +24,9 @@ namespace kvilt::cluster {
 template <class Ring>
 class DamageRepair {
 public:
-    DamageRepair(Cluster<Ring>& cluster, NodeId node, AcceptedLoss accepted)
-        : cluster_(cluster), placement_(cluster.placement()), node_(node), accepted_(accepted) {}
+    DamageRepair(Cluster<Ring>& cluster, NodeId node, AcceptedLoss accepted, bool trusts_unidentified)
+        : cluster_(cluster), placement_(cluster.placement()), node_(node), accepted_(accepted),
+          trusts_unidentified_(trusts_unidentified) {}
 
     // On success, the node is down and can be started. Errc::corruption: invariant 3 cannot be met. Errc::not_found:
     // the node's files are outdated. Errc::full: there is no room for the copy.
@@ -49,7 +52,8 @@ public:
     }
 
     bool was_settled() const noexcept { return !sources_.empty() && sources_.front().is_settled; }
-    std::uint64_t cells() const noexcept { return cells_; } // taken from other replicas
+    bool has_ignored_nodes() const noexcept { return ignored_ != no_node; } // see invariant 5
+    std::uint64_t cells() const noexcept { return cells_; }                 // taken from other replicas
     // The shards in which invariant 3 was waived, because some loss is accepted.
     std::uint64_t shards_short() const noexcept { return short_.size(); }
 
@@ -103,6 +107,12 @@ private:
         if (down_.size() + !cluster_.node_slot(node_).is_running() > 1) // otherwise, a running node has told the ring
             for (const ReplicaSource& source : sources_)
                 if (cluster_.node_slot(source.node).record().runs == 0) adopt_doubts_of(source);
+        for (ReplicaSource& source : sources_) {
+            if (trusts_unidentified_ || cluster_.opener().ring_identity().check_current(source.node)) continue;
+            source.distrust();
+            if (ignored_ == no_node) ignored_ = source.node;
+            accepted_ = std::min(accepted_, AcceptedLoss::some_writes); // it may have the keys that would be given up
+        }
         return {};
     }
 
@@ -122,10 +132,9 @@ private:
     Result<void> add_source(NodeId node) {
         auto& opener = cluster_.opener();
         Node* const member = cluster_.node_slot(node).member();
-        KVILT_TRY_ASSIGN(files, opener.files_of(node));
-        if (member == nullptr) KVILT_TRY(StagedFiles(*files, opener.directory_of(node)).resume());
-        ReplicaSource::Access access{std::move(files), opener.directory_of(node), decompressor(), P::tables,
-                                     accepted_ == AcceptedLoss::everything};
+        KVILT_TRY_ASSIGN(access, opener.access_to(node));
+        if (member == nullptr) KVILT_TRY(StagedFiles(*access.files, access.directory).resume());
+        access.accepts_stale = accepted_ == AcceptedLoss::everything;
         if (member != nullptr) {
             access.scan = [member](const Range& range, const ReplicaSource::Use& use) {
                 return scan(*member, range, use);
@@ -150,9 +159,9 @@ private:
     // The checks of NodeEngines::admit(), as far as the records that they need have survived.
     Result<void> check_current(const ReplicaSource& source) {
         if (source.number("whole") == 0U) return failure(Errc::not_found, "repair node", "its rebuild did not finish");
-        if (const std::string record = source.metadata("ring").value_or(""); !record.empty())
-            KVILT_TRY(cluster_.opener().ring_identity().admit(source.node, record,
-                                                              cluster_.opener().directory_of(source.node)));
+        RingIdentity& identity = cluster_.opener().ring_identity();
+        KVILT_TRY(identity.load_salvaged(source.node, source.identity(), cluster_.opener().directory_of(source.node)));
+        if (!source.metadata("ring").value_or("").empty()) KVILT_TRY(identity.check_current(source.node));
         if constexpr (Ring::has_member_table)
             if (const auto table = source.metadata("members"); table && *table != members_record())
                 return failure(Errc::not_found, "repair node", "it has missed a membership change");
@@ -160,13 +169,6 @@ private:
     }
     std::string members_record() const {
         return placement_.members_version() == 0 ? std::string() : placement_.members().encode();
-    }
-
-    static salvaging::Decompressor decompressor() {
-        if constexpr (requires { typename P::Table::Compression; })
-            return salvaging::Decompressor::of<typename P::Table::Compression>();
-        else
-            return salvaging::Decompressor::of<compression::None>();
     }
 
     static Result<void> scan(Node& member, const Range& range, const ReplicaSource::Use& use) {
@@ -303,8 +305,11 @@ private:
         std::erase_if(peers, [&](const ReplicaSource* peer) {
             return !copied_.contains({peer->node.number, shard}) || !contributes(*peer, shard);
         });
+        // With W = 1, the node's intact but ignored records may be the only copies of acknowledged writes.
+        const bool needs_settled = ignored_ == node_ && cluster_.opener().ring_identity().written() < 2;
         const auto is_enough = [&](const Sources& intact) {
-            return Ring::has_leader || accepts_stale || intact.size() + 1 >= placement_.replicas(shard).size() ||
+            return Ring::has_leader || accepts_stale ||
+                   (!needs_settled && intact.size() + 1 >= placement_.replicas(shard).size()) ||
                    std::any_of(intact.begin(), intact.end(),
                                [](const ReplicaSource* peer) { return peer->is_settled; });
         };
@@ -314,6 +319,12 @@ private:
     }
 
     Result<void> no_copy(ShardId shard) const {
+        if (has_ignored_nodes())
+            return failure(Errc::corruption, "repair node",
+                           "node " + std::to_string(ignored_.number) +
+                               " may be an old copy, and no other replica of shard " + std::to_string(shard) +
+                               " is known to be intact and current: restore a backup, or accept older values and "
+                               "erased keys with rebuild({...})");
         return failure(
             Errc::corruption, "repair node",
             "some damaged keys of shard " + std::to_string(shard) +
@@ -357,6 +368,8 @@ private:
     const typename Ring::Placement& placement_;
     NodeId node_;
     AcceptedLoss accepted_;
+    bool trusts_unidentified_;
+    NodeId ignored_ = no_node; // the first source that invariant 5 rules out
     Throttle throttle_{};
     std::vector<NodeId> down_{};
     std::list<ReplicaSource> sources_{};                   // the node itself comes first

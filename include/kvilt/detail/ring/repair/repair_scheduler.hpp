@@ -182,17 +182,25 @@ public:
     }
 
     // Repairs the nodes that corruption has kept from starting. Fails only if no node runs afterwards.
-    Result<void> repair_at_open() {
+    Result<void> repair_at_open(AcceptedLoss accepted = AcceptedLoss::none) {
         Result<void> failed;
         bool is_any_running = false;
         is_opening_ = true;
         for (NodeId node{0}; node.number < nodes(); ++node.number) {
             if (const auto why = cluster_.node_slot(node).record().down_reason; why && *why == Errc::corruption)
-                if (!repair_files(node, AcceptedLoss::none) && failed) failed = std::unexpected(*why);
+                if (!repair_files(node, accepted) && failed) failed = std::unexpected(*why);
             is_any_running = is_any_running || is_running(node);
         }
         is_opening_ = false;
-        return is_any_running ? Result<void>() : failed;
+        if (is_any_running || failed) return {};
+        if (accepted != AcceptedLoss::none) return failed;
+        const RingDirectory& root = cluster_.opener().root();
+        if (root.take_confirmation()) return repair_at_open(AcceptedLoss::everything);
+        failed.error().subject = without_engine_advice(std::move(failed.error().subject)) +
+                                 "; no node can be repaired safely: restore a backup or, to accept lost keys and "
+                                 "older values, create the empty file " +
+                                 root.path() + "/" + RingDirectory::confirmation_name;
+        return failed;
     }
 
     // Call before rebuilding `targets`, which needs intact sources. Reports the targets that were merely damaged, and
@@ -225,6 +233,7 @@ public:
             slot.set_down_reason(member.error());
             return std::unexpected(std::move(member).error());
         }
+        if constexpr (P::on_disk) KVILT_TRY(stop_outdated_nodes());
         slot.attach(std::move(*member));
         slot.change_record([](NodeRecord& record) { ++record.doubts; }); // even if it was closed cleanly
         if (is_opening_) return {}; // an election would leave the nodes behind that are still to be repaired
@@ -245,6 +254,19 @@ private:
     std::uint64_t now_us() const { return to_us(cluster_.upkeep().environment.clock->monotonic_time()); }
     std::uint64_t wall_us() const { return to_us(cluster_.upkeep().environment.clock->wall_time()); }
     bool is_running(NodeId node) const { return cluster_.node_slot(node).is_running(); }
+
+    // An old copy of a node can start while all nodes that know better are down. Call before one of those joins it.
+    Result<void> stop_outdated_nodes() {
+        for (NodeId node{0}; node.number < nodes(); ++node.number) {
+            if (!cluster_.known(node) || !is_running(node)) continue;
+            const Result<void> current = cluster_.opener().ring_identity().check_current(node);
+            if (current) continue;
+            KVILT_TRY(cluster_.lifecycle().check_stoppable(node));
+            cluster_.node_slot(node).set_down_reason(current.error());
+            (void)cluster_.node_slot(node).detach();
+        }
+        return {};
+    }
 
     // Reconciles all pairs of nodes that can reach each other. A pair that runs into corruption is compared again after
     // its damaged nodes have been rebuilt.
@@ -293,13 +315,17 @@ private:
     }
 
     // Runs a DamageRepair, restarts the node, and sends it the writes that it has missed.
-    Result<void> repair_files([[maybe_unused]] NodeId node, [[maybe_unused]] AcceptedLoss accepted) {
+    Result<void> repair_files([[maybe_unused]] NodeId node, [[maybe_unused]] AcceptedLoss accepted,
+                              [[maybe_unused]] bool trusts_unidentified = false) {
         if constexpr (P::on_disk) {
             auto& slot = cluster_.node_slot(node);
             const std::optional<Error> why_down = slot.record().down_reason;
-            DamageRepair<Ring> damage_repair(cluster_, node, accepted);
+            DamageRepair<Ring> damage_repair(cluster_, node, accepted, trusts_unidentified);
             Result<void> result = damage_repair.run();
             if (!result && why_down) slot.set_down_reason(*why_down);
+            if (!result && result.error() == Errc::corruption && accepted == AcceptedLoss::everything &&
+                damage_repair.has_ignored_nodes())
+                return repair_files(node, accepted, true);
             if (result) {
                 slot.change_record([](NodeRecord& record) { record.stopped = false; });
                 result = start_unless_stopped(node);

@@ -43,6 +43,11 @@ public:
     KVILT_DECL std::optional<std::string> metadata(Bytes name) const;
     KVILT_DECL std::optional<std::uint64_t> number(Bytes name) const;
     const auto& all_metadata() const noexcept { return metadata_; }
+    // The latest identity record in the files, or an empty string. Unlike metadata(), it may have been superseded, so
+    // its generations are lower bounds.
+    const std::string& identity() const noexcept { return identity_; }
+    // From now on, treats all records as lost.
+    KVILT_DECL void distrust();
 
     KVILT_DECL std::vector<Range> holes_in(const Range& range) const;
     KVILT_DECL bool is_intact_at(Bytes stored_key) const;
@@ -64,6 +69,8 @@ private:
     Access access_;
     std::vector<Hole> holes_{};
     std::map<std::string, std::string, std::less<>> metadata_{};
+    std::string identity_{};
+    bool is_distrusted_ = false;
     bool has_lost_commits_ = false;
     bool has_read_files_ = false;
 };

@@ -8,6 +8,7 @@
 namespace kvilt::cluster {
 
 KVILT_DECL Result<void> ReplicaSource::read(const std::vector<Range>& ranges, const Use& use) {
+    if (is_distrusted_) return {};
     Result<void> used;
     for (std::size_t at = 0; access_.scan && at < ranges.size(); ++at) {
         Result<void> scanned = access_.scan(ranges[at], [&](const Record& record) { return used = use(record); });
@@ -26,6 +27,13 @@ KVILT_DECL Result<void> ReplicaSource::load_metadata() {
     });
 }
 
+KVILT_DECL void ReplicaSource::distrust() {
+    is_distrusted_ = true;
+    is_settled = false;
+    holes_.assign(1, {all(), sequence_max});
+    metadata_.clear();
+}
+
 // A running node may delete a file in the meantime, which only adds a hole.
 KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& ranges, const Use& use) {
     const bool is_flushed = access_.flush && access_.flush();
@@ -42,6 +50,7 @@ KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& rang
     metadata_.clear();
     has_read_files_ = true;
     salvaging::ShardReader reader(*access_.files, inventory, access_.decompressor, !access_.has_tables);
+    const StoredKey identity_key = StoredKey::own("ring");
     std::size_t losses = 0;
     const auto add_holes = [&, &files = inventory] {
         for (; losses < reader.losses.size(); ++losses) add_hole(reader.losses[losses], files);
@@ -50,6 +59,7 @@ KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& rang
     for (const Range& range : ranges) ahead.emplace(range.from, &range);
     KVILT_TRY(reader.run([&](const Record& record) -> Result<void> {
         add_holes(); // the reader reports a loss before it passes the first key of that loss
+        if (record.key == Bytes(identity_key)) identity_ = record.cell.value;
         for (const Hole& hole : holes_)
             if (record.sequence <= hole.newest && hole.keys.contains(record.key)) return {};
         if (record.key.starts_with('\0')) metadata_[std::string(record.key.substr(1))] = record.cell.value;
