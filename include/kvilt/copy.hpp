@@ -75,7 +75,8 @@ struct Differences {
 /// and three lookups per key.
 ///
 /// @retval Errc::closed One of the stores is closed.
-/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+/// @retval Errc::unavailable Too few replicas answer, or an absent node may have the only copy of some writes.
+/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::gap.
 template <class A, class B>
     requires requires {
         A::provides;
@@ -85,6 +86,8 @@ template <class A, class B>
     static_cast<void>(sizeof(detail::CanBeCopied<A>) + sizeof(detail::CanBeCopied<B>));
     KVILT_TRY(detail::BackendAccess::check(a));
     KVILT_TRY(detail::BackendAccess::check(b));
+    KVILT_TRY(collections::read_barrier(a, "compare stores"));
+    KVILT_TRY(collections::read_barrier(b, "compare stores"));
     Differences found;
     bool lists_b = false;
     const auto compare_key = [&](const std::vector<std::string>& key) -> Result<void> {

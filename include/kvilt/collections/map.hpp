@@ -311,6 +311,7 @@ public:
     ///
     /// A ring instead scans the map and erases each entry with its siblings, by default on a quorum. That takes linear
     /// time and is not atomic: entries written during the call may remain, and after an error you must call it again.
+    /// If an absent node may have the only copy of an entry, the call erases nothing and returns `Errc::unavailable`.
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,

@@ -135,12 +135,19 @@ public:
             KVILT_TRY(read(key, levels.read, front(), use));
         return context;
     }
-    MetadataLevels metadata_levels(Bytes key) const {
-        const typename Gate::Pass pass(nodes_.gate());
-        bool all_are_alive = true;
-        for (const NodeId node : placement().replicas(placement().shard_of(key)))
-            all_are_alive = all_are_alive && front_->liveness(node) == Liveness::alive;
-        return MetadataLevels::of<Ring>(all_are_alive);
+    // Call before reading a catalogue key in order to replace it. Fails if the write could be lost, or could overwrite
+    // a version that the read does not see. The error is Errc::read_only, so existing collections still open.
+    Result<MetadataLevels> prepare_metadata_write(Bytes key) {
+        if constexpr (C::total_order && !Ring::Replication::provides.has(Capability::reads_see_writes)) {
+            constexpr MetadataLevels weakest = MetadataLevels::of<Ring>(false);
+            Result<void> ready;
+            if constexpr (!Ring::has_leader) ready = ReadBarrier(*this, weakest.write, weakest.read, key).run("");
+            if constexpr (MetadataLevels::needs_both_replicas<Ring>)
+                if (ready && !(ready = rewrite_on_all_replicas(key)))
+                    ready.error().subject += MetadataLevels::both_replicas_advice;
+            if (!ready) return failure(Errc::read_only, "change collection", ready.error().subject);
+        }
+        return metadata_levels(key);
     }
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
         requires has_deadlines<C>
@@ -410,6 +417,30 @@ private:
         front_->set_election_locks(&nodes_.election_locks());
         front_->set_lag_observer(nodes_.lag_observer());
         front_->set_ttl_state(&ttl_state_);
+    }
+
+    MetadataLevels metadata_levels(Bytes key) const {
+        const typename Gate::Pass pass(nodes_.gate());
+        bool all_are_alive = true;
+        for (const NodeId node : placement().replicas(placement().shard_of(key)))
+            all_are_alive = all_are_alive && front_->liveness(node) == Liveness::alive;
+        return MetadataLevels::of<Ring>(all_are_alive);
+    }
+
+    // Reveals a failing replica without changing the value. A change that failed on it would be visible on the others.
+    Result<void> rewrite_on_all_replicas(Bytes key) {
+        std::string value, context;
+        Kind kind = Kind::tombstone;
+        KVILT_TRY(read(key, ConsistencyLevel::all, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
+            if (!cell) return;
+            if constexpr (C::needs_current_value) context = context_of<C>(key, *cell);
+            C::for_each_value(*cell, [&](Bytes stored) {
+                kind = Kind::put;
+                value = stored;
+            });
+        }));
+        KVILT_TRY(write({key, kind, value, context, ConsistencyLevel::all, P::durable}, front()));
+        return {};
     }
 
     // Called by writes that produce a long vector clock. Only one call in 1,024 runs a purge, because the clock may be

@@ -82,7 +82,14 @@ inline std::string printable_key(Bytes key) {
 
 // ---- reading
 
-// A ring is read at a level that sees the writes that it acknowledged before prepare_source().
+// Fails if a ring may have acknowledged writes that its running nodes lack.
+template <class S>
+Result<void> read_barrier([[maybe_unused]] S& store, [[maybe_unused]] const char* operation) {
+    if constexpr (is_ring<S>) return detail::BackendAccess::backend(store).bulk().read_barrier(operation);
+    return {};
+}
+
+// A ring is read at a level that sees the writes that it acknowledged before read_barrier().
 template <class S>
 ReadAtOf<BackendOf<S>> newest_of([[maybe_unused]] S& store) {
     if constexpr (is_ring<S>) return {.level = detail::BackendAccess::backend(store).bulk().read_level()};
@@ -151,8 +158,7 @@ Result<void> verify_source([[maybe_unused]] const S& from) {
 // Call before each pass over the source.
 template <class S>
 Result<void> prepare_source(S& from) {
-    if constexpr (is_ring<S>)
-        KVILT_TRY(detail::BackendAccess::backend(from).bulk().deliver_pending_writes("copy store"));
+    KVILT_TRY(collections::read_barrier(from, "copy store"));
     return collections::verify_source(from);
 }
 
@@ -432,7 +438,7 @@ private:
         const auto write_record = [&](const LogRecord& record) -> Result<void> {
             if (record.kind() == Kind::tombstone) return erase(record.key());
             if (record.kind() == Kind::range_tombstone)
-                return ring.erase_each(range_of(record.key(), record.value()),
+                return ring.erase_each(range_of(record.key(), record.value()), ring.write_level(),
                                        [&](const auto& row) { return erase(row.key()); });
             KVILT_TRY(check_fits_ring(record.key(), record.value()));
             values.assign(1, record.value());

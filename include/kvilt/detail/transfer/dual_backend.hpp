@@ -130,7 +130,7 @@ public:
     Result<std::string> read_unmerged(Bytes key, std::vector<std::string>& values) const {
         return first_.read_unmerged(key, values);
     }
-    auto metadata_levels(Bytes key) const { return first_.metadata_levels(key); }
+    auto prepare_metadata_write(Bytes key) { return first_.prepare_metadata_write(key); }
     static constexpr bool offers(ConsistencyLevel level) noexcept { return First::offers(level); }
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const { return first_.ttl(key, at); }
     const auto& ttl_state() const { return first_.ttl_state(); }
@@ -168,6 +168,10 @@ public:
             KVILT_TRY(for_each_chunk(from_, options, [this](auto& keys) { propagate_batch(keys); }));
             KVILT_TRY(collections::verify_copied(from_));
             // An earlier attempt may have copied keys that the first store no longer has.
+            if constexpr (is_ring<To>) {
+                const auto ring = detail::BackendAccess::backend(to_).bulk();
+                KVILT_TRY(ring.read_barrier("copy store", ring.write_level()));
+            }
             KVILT_TRY(for_each_chunk(to_, options, [this](auto& keys) { erase_absent(keys); }));
             copied_ = lost;
         }

@@ -59,6 +59,7 @@ TEST_CASE_TEMPLATE("rows are listed, cleared and dropped while a node is down, a
     }
     CHECK(names.count().value() == 30);
     names.clear().value();
+    if (std::is_same_v<S, presets::RedisCluster>) store.cluster().start(NodeId{0}).value(); // for its catalogue
     CHECK(drop_table(store, "scores").value());
     std::size_t values = 0;
     store.fetch_each(all(), [&](Bytes, const auto& fetched) { values += fetched.values.size(); }).value();
@@ -113,6 +114,119 @@ TEST_CASE_TEMPLATE("clear() and copy() do not overlook rows that wait in hints",
         store.cluster().repair().value();
         CHECK(names.count().value() == 0);
     }
+}
+
+template <class S>
+S open_unmaintained(MemoryWorld& world, std::size_t nodes) {
+    auto options = ring::small<S>(nodes);
+    options.replication.maintenance.every = never;
+    if constexpr (std::is_same_v<S, presets::Cassandra>) options.replication.hint_bytes_max = 0;
+    return S::open("ring", options, world.environment()).value();
+}
+
+template <class S>
+void stop_and_start(S& store, const std::vector<std::uint32_t>& stopped, const std::vector<std::uint32_t>& started) {
+    for (const std::uint32_t node : stopped) store.cluster().stop(NodeId{node}).value();
+    for (const std::uint32_t node : started) store.cluster().start(NodeId{node}).value();
+}
+
+TEST_CASE_TEMPLATE("operations on all rows change nothing while an absent node may hold the only copy of one", S,
+                   presets::Cassandra, presets::RedisCluster) {
+    constexpr bool has_leader = S::template has<Capability::leader>;
+    const auto others = has_leader ? std::vector<std::uint32_t>{0} : std::vector<std::uint32_t>{0, 1};
+    MemoryWorld world;
+    auto store = open_unmaintained<S>(world, 3);
+    auto target = S::open("target", {}, world.environment()).value();
+    Scores::open(store, "scores").value();
+    {
+        auto names = Names::open(store, "names").value();
+        stop_and_start(store, others, {});
+        for (int n = 0; n < 20; ++n) names.put(n, "name").value();
+    }
+    stop_and_start(store, {2}, others);
+    if (!has_leader) { // RedisCluster has too many slots for more repairs and scans
+        SUBCASE("at once") {}
+        SUBCASE("after a repair of the others") { store.cluster().repair().value(); }
+        SUBCASE("after a restart") {
+            store.cluster().repair().value();
+            store.close().value();
+            store = open_unmaintained<S>(world, 3);
+            stop_and_start(store, {2}, {});
+        }
+    }
+    auto names = Names::open(store, "names").value();
+    const doctest::Contains advice("node 2 is down and may have the only copy");
+    CHECK_THROWS_WITH(compare(store, target).value(), advice);
+    CHECK_THROWS_WITH(compare(target, store).value(), advice);
+    CHECK_THROWS_WITH(copy(store, target).value(), advice);
+    CHECK_THROWS_WITH(names.clear().value(), advice);
+    CHECK_THROWS_WITH((void)drop_table(store, "scores").value(), advice);
+    CHECK(table_names(store).value().size() == 1);
+    if (has_leader) return;
+
+    stop_and_start(store, {}, {2});
+    CHECK(copy(store, target).value().entries == 20);
+    stop_and_start(store, {2}, {}); // the others now have all writes
+    CHECK(compare(store, target).value().count == 0);
+    names.clear().value();
+}
+
+TEST_CASE_TEMPLATE("a copy finds rows that only one running replica has", S, presets::Cassandra, presets::Dynamo) {
+    const bool is_sloppy = std::is_same_v<S, presets::Dynamo>;
+    MemoryWorld world;
+    auto store = open_unmaintained<S>(world, is_sloppy ? 4 : 3);
+    auto target = S::open("target", {}, world.environment()).value();
+    stop_and_start(store, {0, 1}, {});
+    for (int n = 0; n < 20; ++n) store.put(ring::key(n), "value").value();
+    stop_and_start(store, {}, {0, 1});
+    if (is_sloppy) stop_and_start(store, {3}, {});
+    CHECK(compare(store, target).value().count == 20);
+    CHECK(copy(store, target).value().entries == 20);
+}
+
+TEST_CASE("compare() finds all rows of a ring with W = 1 while a node joins") {
+    MemoryWorld world;
+    auto store = open_unmaintained<presets::Cassandra>(world, 3);
+    auto empty = presets::Cassandra::open("empty", {}, world.environment()).value();
+    stop_and_start(store, {0, 1}, {});
+    for (int n = 0; n < 50; ++n) store.put(ring::key(n), "value").value();
+    stop_and_start(store, {}, {0, 1});
+    store.cluster().join({}, [&](const MoveReport&) { CHECK(compare(store, empty).value().count == 50); }).value();
+}
+
+struct Release1 {
+    std::string name;
+};
+struct Release2 {
+    std::string name;
+    int age = 0;
+};
+struct Release3 {
+    std::string name;
+    int age = 0;
+    int visits = 0;
+};
+
+TEST_CASE("a failover between two replicas loses no schema") {
+    MemoryWorld world;
+    auto store = open_unmaintained<presets::RedisCluster>(world, 3);
+    Map<int, Release1>::open(store, "users").value();
+    const auto owners = store.cluster().owners(collections::catalogue_key(collections::entry_key_prefix, "users"));
+    const std::uint32_t leader = owners[0].number, follower = owners[1].number;
+    stop_and_start(store, {follower}, {});
+    Map<int, Release1>::open(store, "users").value().put(-1, {"ann"}).value();
+    {
+        auto users = Map<int, Release2>::open(store, "users").value();
+        CHECK(users.get(-1).value()->name == "ann");
+        for (int n = 0; n < 10; ++n)
+            CHECK_THROWS_WITH(users.put(n, {"bob", 30}).value(), doctest::Contains("needs both replicas"));
+    }
+    stop_and_start(store, {leader}, {follower});
+    map_names(store).value();
+    stop_and_start(store, {}, {leader});
+    auto users = Map<int, Release3>::open(store, "users").value();
+    for (int n = 0; n < 10; ++n) CHECK(users.get(n).has_value());
+    users.put(0, {"eve", 20, 1}).value();
 }
 
 TEST_CASE("a ring is copied while one of its nodes is down") {

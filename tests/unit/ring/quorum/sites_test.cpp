@@ -188,6 +188,46 @@ TEST_CASE("a map works on a ring with several sites") {
     CHECK(counts.query().count().value() == 1);
 }
 
+namespace site_schemas {
+
+struct Release1 {
+    std::string name;
+};
+struct Release2 {
+    std::string name;
+    int age = 0;
+};
+struct Release3 {
+    std::string name;
+    int age = 0;
+    int visits = 0;
+};
+
+TEST_CASE("a site does not overwrite a schema that was added while it was down") {
+    MemoryWorld world;
+    auto options = small<Sites>();
+    options.partition.nodes = at_two_sites(8);
+    options.replication.hint_bytes_max = 0;
+    auto store = Sites::open("ring", options, world.environment()).value();
+    Map<int, Release1>::open(store, "users").value();
+    for (const NodeId node : oslo) store.cluster().stop(node).value();
+    Map<int, Release2>::open(store, "users").value().put(1, {"bob", 30}).value();
+    store.close().value();
+
+    store = open(world, "oslo");
+    for (const NodeId node : bern) store.cluster().stop(node).value();
+    {
+        auto users = Map<int, Release3>::open(store, "users").value();
+        CHECK_THROWS_WITH(users.put(2, {"eve", 20, 1}).value(), doctest::Contains("is down and may have the only"));
+    }
+    for (const NodeId node : bern) store.cluster().start(node).value();
+    auto users = Map<int, Release3>::open(store, "users").value();
+    store.cluster().repair().value();
+    CHECK(users.get(1).value()->age == 30);
+}
+
+} // namespace site_schemas
+
 TEST_CASE("sites reject level linearizable and also level two if they have one replica each") {
     using Single = replication::MultiLeader<2, 1>;
     for (const ConsistencyLevel level : {ConsistencyLevel::linearizable, ConsistencyLevel::two}) {

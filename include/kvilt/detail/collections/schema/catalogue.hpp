@@ -173,13 +173,13 @@ private:
         auto& backend = *static_cast<BackendOf<S>*>(erased);
         if constexpr (S::template has<Capability::replicated>) {
             const RingLock lock(backend.collections_in_use());
+            KVILT_TRY_ASSIGN(levels, backend.prepare_metadata_write(key));
             std::vector<std::string> siblings;
             KVILT_TRY_ASSIGN(context, backend.read_unmerged(key, siblings));
             KVILT_TRY_ASSIGN(present, merge_siblings(key, std::move(siblings)));
             if (present != expected) return false;
             typename BackendOf<S>::PutOptions options{.sync = Provides<BackendOf<S>, Capability::durable>};
             options.context = std::move(context);
-            const auto levels = backend.metadata_levels(key);
             options.level = ConsistencyLevel::all;
             if (levels.writes_try_all && backend.write(key, desired, Always(), options)) return true;
             options.level = levels.write;

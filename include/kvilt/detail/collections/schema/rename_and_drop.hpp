@@ -54,6 +54,7 @@ Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     auto& backend = detail::BackendAccess::backend(store);
     if constexpr (is_ring) {
+        KVILT_TRY(backend.bulk().read_barrier("drop")); // before the name is removed
         return drop(catalogue, kind, name, {.erase = erase_number_on_ring<BackendOf<S>>, .store = &backend});
     } else {
         auto&& erased = collections::erase_type(backend);

@@ -4,11 +4,12 @@
 
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/ring/client/metadata_levels.hpp>
+#include <kvilt/detail/ring/client/read_barrier.hpp>
 #include <kvilt/detail/ring/cluster_scan.hpp>
 #include <kvilt/detail/ring/quorum/write_operation.hpp>
 
 #include <algorithm>
-#include <mutex>
 #include <span>
 #include <string>
 #include <vector>
@@ -44,29 +45,11 @@ public:
     }
     ConsistencyLevel write_level() const { return at_least_quorum(R::write_plan); }
 
-    // With a small or sloppy write quorum, a scan can miss acknowledged writes that are still in queues or hints.
-    // Brings these to their replicas, which may wait for a running repair. Errc::unavailable: a node went down with
-    // hints.
-    Result<void> deliver_pending_writes([[maybe_unused]] const char* operation) const {
-        if constexpr (!Ring::has_leader && !R::provides.has(Capability::reads_see_writes)) {
-            cluster_.nodes().drain();
-            bool has_hints = false;
-            (void)cluster_.nodes().each([&](NodeId, typename Cluster::Node& member) -> Result<void> {
-                has_hints = has_hints || member.hints().count() != 0;
-                return {};
-            });
-            if (has_hints) {
-                const std::lock_guard lock(cluster_.operator_mutex());
-                cluster_.scheduler().deliver_hints_to(no_node);
-            }
-            const typename Cluster::Gate::Pass pass(cluster_.nodes().gate());
-            for (NodeId node{0}; node.number < cluster_.placement().nodes(); ++node.number)
-                if (cluster_.placement().is_member(node) && cluster_.node_slot(node).record().is_down_with_hints)
-                    return failure(Errc::unavailable, operation,
-                                   "node " + std::to_string(node.number) +
-                                       " is down and may have the only copy of some writes: start or rebuild it, and "
-                                       "try again");
-        }
+    // Makes reads at read_level() see all writes that were acknowledged at level `written`: see ReadBarrier.
+    Result<void> read_barrier([[maybe_unused]] const char* operation,
+                              [[maybe_unused]] ConsistencyLevel written = ConsistencyLevel::standard) const {
+        if constexpr (!R::provides.has(Capability::reads_see_writes))
+            return ReadBarrier(cluster_, written, read_level()).run(operation);
         return {};
     }
 
@@ -89,9 +72,10 @@ public:
     }
 
     // Calls erase() on each key of `range`, possibly twice. Asks every replica while all are healthy, because a value
-    // that has reached only one of them would reappear later.
-    Result<void> erase_each(const Range& range, kvilt::detail::FunctionRef<Result<void>(const Scan&)> erase) const {
-        KVILT_TRY(deliver_pending_writes("erase rows"));
+    // that has reached only one of them would reappear later. The rows were written at level `written` or above.
+    Result<void> erase_each(const Range& range, ConsistencyLevel written,
+                            kvilt::detail::FunctionRef<Result<void>(const Scan&)> erase) const {
+        KVILT_TRY(read_barrier("erase rows", written));
         const auto visit = [&](const Scan& row) -> Result<bool> {
             KVILT_TRY(erase(row));
             return true;
@@ -104,7 +88,7 @@ public:
     // Erases the values that a scan of `range` finds.
     Result<void> clear(const Range& range, ConsistencyLevel level = ConsistencyLevel::standard) const {
         KVILT_TRY(R::write_plan(level, cluster_.options().replication));
-        return erase_each(range, [&](const Scan& row) -> Result<void> {
+        return erase_each(range, ConsistencyLevel::standard, [&](const Scan& row) -> Result<void> {
             const auto erase = [&](ConsistencyLevel chosen) {
                 return cluster_.erase(row.key(), {.context = has_contexts<C> ? row.context() : "", .level = chosen},
                                       cluster_.front());
@@ -151,7 +135,7 @@ public:
             KVILT_TRY_ASSIGN(copied, C::copied(counter, values, deadline, scratch));
             request.cell = &(cell = copied);
         }
-        const auto written = write_safely([&](ConsistencyLevel level) -> Result<WriteSummary> {
+        const auto write = [&](ConsistencyLevel level) -> Result<WriteSummary> {
             if constexpr (has_contexts<C> && !keeps_siblings) {
                 KVILT_TRY(cluster_.read(key, read_level(), cluster_.front(), [&](const auto& current, const auto&) {
                     if (current) request.context = scratch = C::context(*current);
@@ -159,7 +143,10 @@ public:
             }
             request.level = level;
             return cluster_.replicate(request, cluster_.front());
-        });
+        };
+        const bool needs_both = MetadataLevels::needs_both_replicas<Ring> && is_in_catalogue(key);
+        auto written = needs_both ? write(ConsistencyLevel::all) : write_safely(write);
+        if (!written && needs_both) written.error().subject += MetadataLevels::both_replicas_advice;
         if (deadline != no_deadline) cluster_.ttl_state().note_deadline(deadline);
         if (!written) return std::unexpected(written.error());
         return {};

@@ -15,13 +15,24 @@ struct MetadataLevels {
     bool reads_try_all = false;
     bool writes_try_all = false;
 
+    // An entry that only one of two replicas has would be discarded by a failover, or overwritten by the other replica.
+    // Vector clocks keep both versions instead.
+    template <class Ring>
+    static constexpr bool needs_both_replicas =
+        Ring::Replication::replication_factor == 2 && Ring::Conflict::total_order;
+    static constexpr const char* both_replicas_advice =
+        "; creating, changing or dropping a map or table needs both replicas of its catalogue entry: start or rebuild "
+        "the nodes that health() reports, and try again";
+
     template <class Ring>
     static constexpr MetadataLevels of(bool all_replicas_are_alive) noexcept {
         using R = typename Ring::Replication;
         constexpr bool reads_see_writes = R::provides.has(Capability::reads_see_writes);
         // Releases before 0.16.0, and fallback nodes, may have left the latest entry on a single replica.
         MetadataLevels levels{.reads_try_all = all_replicas_are_alive && !reads_see_writes && !Ring::has_leader};
-        if constexpr (R::replication_factor < 3 || sites_of<R> > 1) {
+        if constexpr (needs_both_replicas<Ring>) {
+            levels.write = ConsistencyLevel::all;
+        } else if constexpr (R::replication_factor < 3 || sites_of<R> > 1) {
             levels.writes_try_all = all_replicas_are_alive; // a quorum would make every disk or site indispensable
         } else {
             if (!reads_see_writes) levels.read = ConsistencyLevel::quorum;

@@ -1,6 +1,7 @@
 // In-memory state that an open ring keeps about each node, for the admin interface and for maintenance.
 #pragma once
 
+#include <kvilt/core/node_id.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
@@ -39,6 +40,9 @@ struct NodeRecord {
     // The node may lack writes although it has no doubts, because the nodes that would know were down or were killed.
     bool is_unconfirmed = false;
     bool is_down_with_hints = false; // which may be the only copies of acknowledged writes
+    // Set if the node has every write in this placement, unless it has new doubts or failed writes. Settling those is
+    // not enough while any node is absent, because that node may have acknowledged a write alone.
+    std::optional<PlacementVersion> complete_in{};
 
     bool is_down_with_damage() const noexcept { return down_reason && is_damage(*down_reason); }
 };

@@ -14,7 +14,7 @@ namespace kvilt::cluster {
 template <class Cluster>
 class DirtyReplicas {
 public:
-    explicit DirtyReplicas(Cluster& cluster) : cluster_(cluster) {
+    explicit DirtyReplicas(Cluster& cluster) : cluster_(cluster), version_(cluster.placement().placement_version()) {
         for (std::uint32_t node = 0; node < cluster.placement().nodes(); ++node) {
             Counters& counters =
                 at_start_.emplace_back(Counters{.doubts = cluster.node_slot(NodeId{node}).record().doubts});
@@ -22,6 +22,7 @@ public:
             counters.is_running = cluster.node_slot(NodeId{node}).with([&](auto& member) {
                 counters.dropped_hints = member.hints().dropped();
                 counters.failed_writes = member.failed_writes();
+                had_hints_ = had_hints_ || member.hints().count() != 0;
             });
         }
     }
@@ -57,10 +58,25 @@ public:
                     const bool was_dirty = record.settled_doubts != at_start_[node].doubts ||
                                            record.settled_failed_writes != at_start_[node].failed_writes;
                     record.is_unconfirmed = may_have_missed_writes && (was_dirty || record.is_unconfirmed);
+                    if (was_dirty) record.complete_in.reset();
                     record.settled_doubts = at_start_[node].doubts;
                     record.settled_failed_writes = at_start_[node].failed_writes;
                     if (dropped_hints) record.settled_refusals = at_start_[node].dropped_hints;
                 });
+        mark_complete();
+    }
+
+    // Sets NodeRecord::complete_in if all members have been running and are clean, and no write was waiting in a hint.
+    void mark_complete() {
+        if (had_hints_ || cluster_.placement().is_moving() || count_absent() != 0) return;
+        for (NodeId node{0}; node.number < at_start_.size(); ++node.number) {
+            const NodeRecord record = cluster_.node_slot(node).record();
+            const bool has_changed =
+                record.runs != at_start_[node.number].runs || record.doubts != record.settled_doubts;
+            if (cluster_.known(node) && (has_changed || may_lack_writes(node))) return;
+        }
+        for (NodeId node{0}; node.number < at_start_.size(); ++node.number)
+            cluster_.node_slot(node).change_record([&](NodeRecord& record) { record.complete_in = version_; });
     }
 
 private:
@@ -91,6 +107,8 @@ private:
     }
 
     Cluster& cluster_;
+    PlacementVersion version_;
+    bool had_hints_ = false;
     std::vector<Counters> at_start_{};
 };
 

@@ -99,6 +99,7 @@ public:
                     });
             return {};
         });
+        DirtyReplicas(cluster_).mark_complete();
     }
 
     // Call when the ring shuts down. Records which nodes may lack writes, for doubt_unsettled_nodes(). Those nodes may
@@ -179,6 +180,28 @@ public:
     void deliver_hints_to(NodeId node, Throttle* throttle = nullptr) const {
         RepairWork work{.throttle = throttle};
         (void)repairer_.deliver_hints(no_node, node, work);
+    }
+
+    // Gives each chosen node all writes for it that the other chosen nodes hold, as replicas or in hints.
+    Result<void> reconcile_nodes(kvilt::detail::FunctionRef<bool(NodeId)> is_chosen) {
+        RepairWork work;
+        bool is_whole_ring = true;
+        for (NodeId to{0}; to.number < nodes(); ++to.number) {
+            is_whole_ring = is_whole_ring && (is_chosen(to) || !cluster_.known(to));
+            for (NodeId from{0}; is_chosen(to) && from.number < nodes(); ++from.number) {
+                if (from == to || !is_chosen(from)) continue;
+                KVILT_TRY(repairer_.deliver_hints(from, to, work));
+                if (!repairer_.can_communicate(from, to) || cluster_.nodes().is_congested(from) ||
+                    cluster_.nodes().is_congested(to))
+                    return failure(Errc::unavailable, "repair",
+                                   "node " + std::to_string(from.number) + " cannot reach node " +
+                                       std::to_string(to.number));
+            }
+        }
+        DirtyReplicas dirty(cluster_);
+        KVILT_TRY(repairer_.reconcile_all({}, [&](NodeId a, NodeId b) { return is_chosen(a) && is_chosen(b); }, work));
+        if (is_whole_ring) dirty.mark_clean();
+        return {};
     }
 
     // Repairs the nodes that corruption has kept from starting. Fails only if no node runs afterwards.
