@@ -46,7 +46,8 @@ struct LeaderFollower {
     /// Options for leader-based replication. Set them through the `.replication` field of the store's options.
     struct Options {
         /// The number of recent writes that a node remembers for each replica group. A follower that has missed no
-        /// more than this many writes catches up without a full scan. A higher value uses more memory.
+        /// more than this many writes catches up without a full scan. A higher value uses more memory. If more writes
+        /// arrive during a scan, the leader keeps more, up to `recent_bytes_max`, until the follower has caught up.
         std::size_t recent_writes_max = 256;
 
         /// The maximum number of bytes of recent writes that the leader sends to bring a follower up to date. A higher

@@ -44,6 +44,7 @@ public:
         replica_store_->read(0, key, [&](const Cell& cell) { value.emplace(cell.value); }).value();
         return value;
     }
+    MemoryWorld& world() { return *world_; }
     NodeId self() const { return {number_}; }
     Leader in(std::uint64_t term) const { return {term, self()}; }
 
@@ -205,6 +206,41 @@ TEST_CASE("a follower accepts only contiguous writes; it ignores duplicates and 
     CHECK(follower->vote({2, NodeId{1}}, {1, 4}).value().done);
     CHECK(!follows(follower, leader, late, "a"));
     CHECK(follower.get("a") == "3");
+}
+
+TEST_CASE("a catch-up ends although more writes arrive during each scan than the leader normally remembers") {
+    TestReplica leader(0, 2);
+    leader.elect(1);
+    const auto can_end_scan = [&] {
+        const Position began = leader.status().position;
+        for (int n = 0; n < 10; ++n) leader.put(std::to_string(n), "value");
+        std::string text;
+        return missing_writes_of(leader, 1, {.position = began}, text).whole;
+    };
+    CHECK(!can_end_scan());
+    CHECK(can_end_scan());
+    CHECK(!can_end_scan()); // the memory has been released
+}
+
+TEST_CASE("the writes made during a scan reach the follower in small WAL frames") {
+    int writes = 0;
+    TestReplica leader(0), follower(1);
+    leader.elect(1);
+    const std::string value(1'000, 'v');
+    for (int n = 0; n < 200; ++n) leader.put(std::to_string(n), value);
+    std::string text;
+    const MissingWrites missing = missing_writes_of(leader, 1, follower.status(), text);
+    const auto takes = [&](const CatchUpChunk& chunk, Bytes cells) {
+        return follower->take(leader.in(1), chunk, cells).value().done;
+    };
+    REQUIRE(takes(beginning(follower.status(), missing, 7), {}));
+    REQUIRE(takes({.step = CatchUpChunk::Step::page, .session = 7, .next = {1, {}}}, {}));
+    follower.world().on_call([&](const Call& call) { writes += call.done && call.kind == CallKind::write; });
+    REQUIRE(takes({.step = CatchUpChunk::Step::end, .session = 7, .to = missing.to, .history = missing.history},
+                  missing.cells));
+    CHECK(writes > 20);
+    CHECK(follower.status().has(missing.to));
+    for (int n = 0; n < 200; ++n) CHECK(follower.get(std::to_string(n)) == value);
 }
 
 TEST_CASE("a log position and its cells are atomic across a crash") {

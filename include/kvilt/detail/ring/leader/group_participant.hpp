@@ -214,6 +214,8 @@ public:
         const bool known = state_.history().contains(follower.position, state_.position()) && !follower.incomplete;
         MissingWrites missing_writes{.replaces = !known, .to = state_.position(), .history = history};
         missing_writes.whole = known && recent_.contains_all_after(follower.position.sequence);
+        // The request that ends a scan has only a position, whereas a follower that has writes also has a term.
+        if (known && follower.current_term < follower.position.term) recent_.end_scan(follower.position.sequence);
         std::string cells;
         if (missing_writes.whole) {
             Result<bool> read = true;
@@ -445,16 +447,25 @@ private:
         return make_status(true);
     }
 
+    // An incomplete follower needs no atomicity, so it writes small batches and leaves only the last in `records`.
     template <class See>
     Result<void> add_cells(Bytes cells, EngineBatch& records, See see) {
         bool valid = true;
+        Result<void> written;
+        std::vector<std::pair<ShardId, Bytes>> keys;
         const bool read = payload::for_each_cell(cells, [&](const payload::Entry& entry) {
             valid = valid && C::well_formed(entry.cell);
             if (valid) records.add(replica_store_.stored(entry.shard, entry.key), entry.cell);
             see(entry);
+            if (!valid || !written || !state_.incomplete()) return;
+            keys.emplace_back(entry.shard, entry.key);
+            if (!records.is_large()) return;
+            written = state_.advance_to(records, state_.position(), true);
+            records = {};
+            for (const auto& [shard, key] : std::exchange(keys, {})) replica_store_.tree().mark_dirty(shard, key);
         });
         if (!read || !valid) return failure(Errc::corruption, "catch up", "a page is malformed");
-        return {};
+        return written;
     }
 
     static constexpr std::size_t adopted_writes_max = 64;

@@ -22,6 +22,13 @@ public:
         writes_.clear();
         bytes_ = 0;
         floor_ = floor;
+        count_during_scan_ = 0;
+    }
+
+    // Call when a catch-up has scanned all keys, and asks for the writes made in the meantime. If some are gone, it
+    // scans again. Under a steady load that would never end, so more writes are kept until a scan has succeeded.
+    void end_scan(std::uint64_t began_after) noexcept {
+        count_during_scan_ = contains_all_after(began_after) ? 0 : 4 * (floor_ - began_after + writes_.size());
     }
 
     // Returns the writes whose keys now belong to `shards`, which must be ascending. The keys may have been in other
@@ -42,7 +49,8 @@ public:
     void add(std::uint64_t sequence, ShardId shard, Bytes key, std::size_t cell_bytes) {
         writes_.push_back({sequence, shard, std::string(key), key.size() + cell_bytes});
         bytes_ += writes_.back().bytes;
-        while (writes_.size() > count_max_ || (bytes_ > bytes_max_ && writes_.size() > 1)) {
+        while (writes_.size() > std::max(count_max_, count_during_scan_) ||
+               (bytes_ > bytes_max_ && writes_.size() > 1)) {
             floor_ = writes_.front().sequence;
             bytes_ -= writes_.front().bytes;
             writes_.pop_front();
@@ -69,6 +77,7 @@ private:
     };
     std::size_t count_max_;
     std::size_t bytes_max_;
+    std::size_t count_during_scan_ = 0; // raises count_max_; see end_scan()
     std::deque<Write> writes_{};
     std::size_t bytes_ = 0;
     std::uint64_t floor_ = 0;

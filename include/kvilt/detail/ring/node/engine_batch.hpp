@@ -25,6 +25,8 @@ public:
     std::size_t count() const noexcept { return count_; }
     bool grows() const noexcept { return grows_; } // whether any cell has a value, and so grows the data
     bool is_metadata() const noexcept { return metadata_count_ == count_; }
+    // Whether a bulk copy should start a new batch. A repair's scan may checksum the whole WAL frame for each record.
+    bool is_large() const noexcept { return bytes_.size() >= 8_KiB; }
 
 private:
     void append(Bytes stored_key, const Cell& cell) {
