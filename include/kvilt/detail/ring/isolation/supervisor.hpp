@@ -183,6 +183,22 @@ private:
         });
     }
 
+    // Returns whether the disk of a stopping node hangs while the others respond or have been closed. DiskHealth cannot
+    // tell, because it compares only running nodes.
+    bool hangs_alone(const NodeDisk& disk, std::uint64_t stalled_us) const {
+        bool is_alone = true;
+        for (const auto& other : disks_.all()) {
+            if (other->directory() == disk.directory()) continue;
+            if (stalled_us > probe_interval_us) other->probe(probe_interval_us);
+            is_alone = is_alone && other->measure().stalled_us < stalled_us / 4;
+        }
+        const auto is_healthy_peer = [&](const Waiter& waiter) {
+            return waiter.directory != disk.directory() && waiter.timeout_us > impatient_timeout_us;
+        };
+        return is_alone && stalled_us >= std::max(impatient_timeout_us, to_us(options_.latency_min)) &&
+               (count_working_beside(disk) != 0 || std::any_of(waiters_.begin(), waiters_.end(), is_healthy_peer));
+    }
+
     bool must_fence(NodeDisk& disk) const {
         const NodeDisk::Measurement measured = disk.measure();
         const std::uint64_t stalled_us = measured.stalled_us;
@@ -199,7 +215,8 @@ private:
             return true;
         const bool is_known_hung = is_running && node->health.is_slow() && stalled_us >= impatient_timeout_us;
         return std::any_of(waiters_.begin(), waiters_.end(), [&](const Waiter& waiter) {
-            if (waiter.directory == disk.directory()) return is_known_hung || stalled_us >= waiter.timeout_us;
+            if (waiter.directory == disk.directory())
+                return is_known_hung || stalled_us >= waiter.timeout_us || hangs_alone(disk, stalled_us);
             return waiter.directory.empty() && is_running && is_outlier && stalled_us >= waiter.timeout_us &&
                    waiter.ticks > impatient_after_ticks;
         });

@@ -249,8 +249,12 @@ private:
         std::list<Supervisor::Impatience> all;
         if (nodes_.supervisor() == nullptr) return all;
         const typename Gate::Pass pass(nodes_.gate());
-        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node)
+        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
             all.splice(all.end(), before_stopping(NodeId{node}, NodeFiles::needed));
+            // Maintenance may be starting or repairing a node that is down.
+            if (const auto& slot = nodes_.slot(NodeId{node}); nodes_.known(NodeId{node}) && !slot.is_running())
+                all.emplace_back(nodes_.supervisor(), slot.record().directory, Supervisor::impatient_timeout_us);
+        }
         return all;
     }
 

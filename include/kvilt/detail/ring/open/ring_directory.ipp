@@ -15,8 +15,7 @@ KVILT_DECL RingDirectory::~RingDirectory() {
     if (late_lock_ != nullptr) disk_.lock = std::move(late_lock_);
     if (own_disks_ == nullptr || disk_.lock == nullptr) return;
     KVILT_TRY_BLOCK {
-        const DiskWatch watch(own_disks_, *disk_.environment.executor, is_dispensable() ? 0 : DiskWatch::indispensable,
-                              disk_timeout_);
+        const DiskWatch watch(own_disks_, *disk_.environment.executor, /*others_needed=*/0, disk_timeout_);
         disk_.lock.reset();
     }
     KVILT_CATCH(...) {} // the lock is then released without a time limit
