@@ -280,7 +280,7 @@ public:
 
     Result<void> sync() {
         const std::uint64_t begin_ns = nodes_.monitor().begin();
-        Result<void> synced = engine_calls().run("sync", [](auto& engine) -> Result<void> {
+        Result<void> synced = engine_calls().sync([](auto& engine) -> Result<void> {
             if constexpr (P::durable)
                 return engine.sync();
             else
@@ -470,13 +470,19 @@ private:
         if (result) return std::move(*result);
         return failure(Errc::unavailable, "coordinate", "node " + std::to_string(via.number) + " is down");
     }
-    // Like coordinate(), but if the quorum fails because replicas are still receiving the shard, waits and retries.
+    // Like coordinate(), but if the quorum fails because replicas are still receiving the shard or being repaired,
+    // waits and retries.
     template <class Act>
     std::invoke_result_t<Act&, Coordinator&> request_through(NodeId via, StoreCall call, Act act) const {
         const std::uint64_t begin_ns = nodes_.monitor().begin();
+        [[maybe_unused]] bool has_waited = false;
         for (typename Gate::Attempts attempts(nodes_.gate());;) {
             auto result = coordinate(via, act);
-            if (!result && result.error() == Errc::unavailable && attempts.again()) continue;
+            if (!result && result.error() == Errc::unavailable) {
+                if (attempts.again()) continue;
+                if constexpr (isolates_disks<Ring>)
+                    if (!std::exchange(has_waited, true) && upkeep_.repair_outage.wait()) continue;
+            }
             nodes_.monitor().end(call, begin_ns, result);
             return result;
         }

@@ -102,9 +102,16 @@ public:
         return isolated()->missed_writes() != 0 && now.doubts != now.settled_doubts;
     }
 
-    // Stays true after a crash, until the node has restarted and closed cleanly.
-    bool may_have_unsynced_writes() const noexcept { return may_have_unsynced_writes_.load(); }
-    void set_may_have_unsynced_writes(bool may) noexcept { may_have_unsynced_writes_.store(may); }
+    // Stays true after a crash, until the node has closed cleanly or other nodes have synced its writes.
+    bool may_have_unsynced_writes() const noexcept { return unsynced_.load() != 0; }
+    void set_may_have_unsynced_writes(bool may) noexcept { unsynced_.store(may ? still_running : 0); }
+    // If the node is down and may have unsynced writes, returns the number of the run that made them, and otherwise 0.
+    std::uint64_t crashed_run() const noexcept {
+        const std::uint64_t run = unsynced_.load();
+        return run == still_running ? 0 : run;
+    }
+    // Has no effect if the node has restarted since crashed_run() returned `run`.
+    void note_synced_elsewhere(std::uint64_t run) noexcept { unsynced_.compare_exchange_strong(run, 0); }
 
 protected:
     void set_isolated(IsolatedNode& isolated) noexcept { isolated_ = &isolated; }
@@ -126,10 +133,13 @@ protected:
         change_record([&](NodeRecord& record) {
             record.down_since_us = to_us(clock_.monotonic_time());
             record.is_down_with_hints = has_hints;
+            if (may_have_unsynced_writes()) unsynced_.store(record.runs);
         });
     }
 
 private:
+    static constexpr std::uint64_t still_running = ~std::uint64_t{0};
+
     virtual bool can_write() const noexcept = 0; // requires a CallGuard
 
     void count_missed_writes() const noexcept {
@@ -140,7 +150,7 @@ private:
 
     mutable InFlightCalls<Threads> in_flight_{};
     mutable typename Threads::template Atomic<bool> may_be_failing_{false};
-    typename Threads::template Atomic<bool> may_have_unsynced_writes_{false};
+    std::atomic<std::uint64_t> unsynced_{0}; // still_running, or the result of crashed_run()
     IsolatedNode* isolated_ = nullptr;
     const Clock& clock_;
     [[no_unique_address]] mutable typename Threads::Mutex record_mutex_{};

@@ -36,6 +36,14 @@ class RequestGate {
 public:
     void set_observer(GateObserver& observer) noexcept { observer_ = &observer; }
 
+    // Waits briefly for the requests in flight, without holding up new ones. Returns whether they have all ended.
+    bool wait_for_earlier_requests() {
+        const ReclaimEpoch now = entered_.fetch_add(1) + 1;
+        for (int polls = 0; polls < 20; ++polls, std::this_thread::sleep_for(std::chrono::microseconds(200)))
+            if (pins_.oldest(none) >= now) return true;
+        return false;
+    }
+
     // Reentrant: a thread that already holds a pass does not wait.
     class [[nodiscard]] Pass {
     public:
@@ -128,7 +136,7 @@ private:
 
     GateObserver* observer_ = nullptr;
     std::atomic<bool> closed_{false};
-    const std::atomic<ReclaimEpoch> entered_{1};
+    std::atomic<ReclaimEpoch> entered_{1};
     Pins pins_{};
     std::mutex closing_{};
     std::atomic<std::uint64_t> receptions_{0}; // counts starts and ends: odd while nodes receive shards
@@ -142,6 +150,7 @@ template <ThreadsTag Threads, bool can_close>
 class RequestGate<Threads, can_close> {
 public:
     static void set_observer(GateObserver&) noexcept {}
+    static bool wait_for_earlier_requests() noexcept { return !Threads::many; } // it does not track requests
 
     class [[nodiscard]] Pass {
     public:

@@ -109,9 +109,41 @@ TEST_CASE("sync() needs a write quorum, and a node that has each write") {
         store.cluster().crash(NodeId{0}).value();
         for (const std::uint32_t node : {1U, 2U}) store.cluster().start(NodeId{node}).value();
         CHECK(!store.sync().has_value());
+        store.cluster().repair().value(); // the other two agree, but still lack the write
+        CHECK(!store.sync().has_value());
         store.cluster().start(NodeId{0}).value();
         CHECK(store.sync().has_value());
+        store.cluster().repair().value();
+        store.cluster().crash(NodeId{0}).value();
+        CHECK(store.sync().has_value());
     }
+    SUBCASE("a crashed node no longer matters once the others have synced its writes") {
+        store.put("key", "weak", {.level = ConsistencyLevel::one}).value();
+        store.cluster().crash(NodeId{0}).value();
+        store.sync().value();
+        for (const std::uint32_t node : {1U, 2U}) {
+            store.cluster().stop(NodeId{node}).value();
+            store.cluster().start(NodeId{node}).value();
+        }
+        CHECK(store.sync().has_value());
+        CHECK(store.close().has_value());
+    }
+}
+
+TEST_CASE("destroying a ring does not wait for a disk that has only just hung") {
+    SlowWorld world;
+    std::optional store = world.open<Careful>({.replication = {.slow_disks = {.disk_timeout = never}}});
+    store->put("key", "value").value();
+    store->sync().value();
+    world.hang_even_writes(2); // the other nodes have stopped by the time this one is called
+    std::atomic<bool> is_destroyed{false};
+    const std::jthread destroyer([&] {
+        store.reset();
+        is_destroyed = true;
+    });
+    CHECK(eventually([&] { return is_destroyed.load(); }));
+    CHECK(world.stuck_calls() > 0);
+    world.heal();
 }
 
 TEST_CASE("a follower catches up without a sync for each slot") {

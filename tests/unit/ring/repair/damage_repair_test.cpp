@@ -1,5 +1,5 @@
 // Bad bits on several disks: maintenance restores every key that has an intact, current copy, and invents nothing.
-#include "../ring.hpp"
+#include "../isolation/slow_world.hpp"
 #include <optional>
 
 namespace damage_repair_test {
@@ -107,6 +107,41 @@ TEST_CASE_TEMPLATE("a ring heals bad bits on all of its disks", Store, Careful, 
         CHECK(ring.maintain() < keys);
         ring.check_healed();
     }
+}
+
+TEST_CASE("a repair copies the intact keys in batches") {
+    int writes = 0;
+    DamagedRing<Careful> ring;
+    ring.damage_value(0, 100);
+    ring.open();
+    ring.world->on_call([&](const Call& call) {
+        writes += call.done && call.kind == CallKind::write && call.path.contains(cluster::StagedFiles::subdirectory);
+    });
+    ring.maintain();
+    CHECK(writes > 0);
+    CHECK(writes < keys / 3);
+    ring.check_healed();
+}
+
+TEST_CASE("a request that needs a node waits for the end of its repair") {
+    SlowWorld world;
+    auto store = world.open<Careful>({.replication = {.slow_disks = {.request_timeout = 60s}}});
+    store.put("key", "<value>").value();
+    store.flush().value();
+    const std::vector<std::string> names = world.memory().files().list("ring/node-0").value();
+    for (const std::string& name : names)
+        if (const std::string path = "ring/node-0/" + name; name.starts_with("table-"))
+            world.memory().flip(path, world.memory().contents(path).value().find("<value>"), 1).value();
+    world.hang([](const Call& call) {
+        return call.kind == CallKind::write && call.path.contains(cluster::StagedFiles::subdirectory);
+    });
+    CHECK(!store.verify().has_value());
+    REQUIRE(eventually([&] { return world.stuck_calls() > 0; }));
+    const std::jthread healer([&] {
+        std::this_thread::sleep_for(100ms);
+        world.heal();
+    });
+    CHECK(store.get("key", level::all).value_or(std::nullopt) == "<value>");
 }
 
 TEST_CASE_TEMPLATE("a ring heals damage that keeps two nodes from opening", Store, Careful, presets::DynamoDb) {

@@ -39,6 +39,22 @@ public:
         return too_many_down(operation);
     }
 
+    // Like run(), for an act() that syncs. Once it has succeeded, later calls need not account for the nodes that were
+    // already down, unless a request that they had acknowledged was still on its way to the other replicas.
+    Result<void> sync(Act act) {
+        bool is_any_down = false;
+        for (Part& part : parts_) {
+            if (part.slot != nullptr) part.crashed_run = part.slot->crashed_run();
+            is_any_down = is_any_down || part.crashed_run != 0;
+        }
+        const bool may_lose_late_writes = Ring::has_leader && plan_.needed == 1; // as any failover does
+        const bool covers_crashes = is_any_down && (may_lose_late_writes || nodes_.gate().wait_for_earlier_requests());
+        KVILT_TRY(run("sync", act));
+        for (const Part& part : parts_)
+            if (covers_crashes && part.crashed_run != 0) part.slot->note_synced_elsewhere(part.crashed_run);
+        return {};
+    }
+
     // Checks condition 2 for a caller that is about to sync all running nodes itself.
     Result<void> check_running_nodes_suffice(const char* operation) {
         for (Part& part : parts_) part.is_done = part.slot != nullptr && find_missed_writes(part);
@@ -54,6 +70,7 @@ private:
         bool is_done = false;
         bool is_current = false; // it had missed no write, except in `groups_behind`
         std::vector<GroupId> groups_behind{};
+        std::uint64_t crashed_run = 0;
     };
     struct Tally {
         std::size_t done = 0;
@@ -69,7 +86,8 @@ private:
         return part.slot->with([&](const Member<Ring>& node) {
             const NodeRecord record = part.slot->record();
             part.is_current = record.doubts <= std::max(record.settled_doubts, record.inherited_doubts) &&
-                              node.failed_writes() == record.settled_failed_writes;
+                              node.failed_writes() == record.settled_failed_writes &&
+                              (Ring::has_leader || !record.may_lack_unsynced_writes);
             if constexpr (Ring::has_leader) part.groups_behind = node.groups_behind();
         });
     }

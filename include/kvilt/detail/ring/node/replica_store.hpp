@@ -4,6 +4,7 @@
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/engine/write/update.hpp>
 #include <kvilt/detail/ring/node/digest_tree.hpp>
+#include <kvilt/detail/ring/node/engine_batch.hpp>
 #include <kvilt/detail/ring/node/node_metadata.hpp>
 #include <kvilt/detail/ring/node/unsynced_writes.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
@@ -90,6 +91,17 @@ public:
     Result<bool> write_cold(ShardId shard, Bytes key, const Cell& cell, std::uint64_t fence_epoch,
                             engine::SyncBy sync_by) {
         return write(shard, key, cell, false, fence_epoch, sync_by);
+    }
+
+    // Adds the first cell of a key to `batch`, which the caller must write before any other cell of that key. Requires
+    // exclusive access.
+    Result<void> add_to_batch(EngineBatch& batch, ShardId shard, Bytes key, const Cell& cell) {
+        const std::uint64_t time = C::time(cell);
+        KVILT_TRY(metadata_.reserve_time(time, time_step));
+        newest_ = std::max(newest_, time);
+        batch.add(stored(shard, key), cell);
+        tree_.mark_dirty(shard, key);
+        return {};
     }
 
     // Waits for whatever an update() of `key` that adds about `extra_bytes` would wait for. Changes no data.

@@ -5,6 +5,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
+#include <kvilt/detail/ring/repair/repair_outage.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <atomic>
@@ -39,6 +40,8 @@ struct NodeRecord {
     std::uint64_t next_catch_up_us = 0;      // earliest time at which to repeat a failed catch-up with its leaders
     // The node may lack writes although it has no doubts, because the nodes that would know were down or were killed.
     bool is_unconfirmed = false;
+    // Its doubts were settled without a node that may hold the only, unsynced copy of a write.
+    bool may_lack_unsynced_writes = false;
     bool is_down_with_hints = false; // which may be the only copies of acknowledged writes
     // Set if the node has every write in this placement, unless it has new doubts or failed writes. Settling those is
     // not enough while any node is absent, because that node may have acknowledged a write alone.
@@ -59,6 +62,7 @@ struct RingUpkeep {
     typename Threads::template Atomic<std::uint32_t> changes{0};   // membership changes in progress
     // Held by maintenance and membership changes for one unit of work. Locked before the operator's mutex.
     [[no_unique_address]] typename Threads::Mutex members_mutex{};
+    RepairOutage repair_outage{};
 
     // The result of each task's latest run, for health().
     void note_outcome(MaintenanceTask task, const Result<void>& result) {

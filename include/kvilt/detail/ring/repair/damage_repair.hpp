@@ -277,6 +277,7 @@ private:
         }
         if (is_own) ranges.push_back(prefix(StoredKey::all_hints()));
         KVILT_TRY(source.read(ranges, [&](const Record& record) { return copy_record(record, store, is_own); }));
+        KVILT_TRY(write_pending(store));
         return source.load_metadata(); // a new leader may have rolled the source back
     }
 
@@ -294,9 +295,20 @@ private:
             GroupProgress& group = groups_[placement_.group_of(shard)];
             if (Ring::Conflict::position(record.cell) > group.position) group.incomplete = true;
         }
+        // The node's own records come first, and mostly in order. Each WAL append is a round trip to an I/O thread.
+        if (is_own && record.key > highest_own_key_) {
+            highest_own_key_ = record.key;
+            KVILT_TRY(store.add_to_batch(pending_, shard, key, record.cell));
+            return pending_.is_large() ? write_pending(store) : Result<void>();
+        }
+        KVILT_TRY(write_pending(store));
         KVILT_TRY_ASSIGN(is_new, store.write_cold(shard, key, record.cell, 0, engine::SyncBy::caller));
         cells_ += is_new && !is_own;
         return {};
+    }
+
+    Result<void> write_pending(ReplicaStore<P>& store) {
+        return pending_.count() == 0 ? Result<void>() : write_batch(store.engine(), std::exchange(pending_, {}));
     }
 
     // Checks invariant 3. A write that only this node has acknowledged cannot be recovered.
@@ -376,6 +388,8 @@ private:
     std::set<std::pair<std::uint32_t, ShardId>> copied_{}; // the shards that each source was asked for
     std::map<GroupId, GroupProgress> groups_{};
     std::set<ShardId> short_{};
+    EngineBatch pending_{};
+    std::string highest_own_key_{}; // the highest stored key that has been copied from the node itself
     std::uint64_t cells_ = 0;
 };
 

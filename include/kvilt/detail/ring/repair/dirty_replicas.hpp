@@ -4,6 +4,7 @@
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/detail/ring/open/node_record.hpp>
 
+#include <algorithm>
 #include <cstdint>
 #include <vector>
 
@@ -51,6 +52,7 @@ public:
     void mark_clean() {
         const bool dropped_hints = has_dropped_hints();
         const bool may_have_missed_writes = count_absent() > 1; // two nodes can acknowledge a write by themselves
+        const bool has_skipped_unsynced = is_any_absent_unsynced();
         for (std::uint32_t node = 0; node < at_start_.size(); ++node)
             if (reaches_all_peers(NodeId{node}) && !cluster_.node_slot(NodeId{node}).is_failing())
                 cluster_.node_slot(NodeId{node}).change_record([&](auto& record) {
@@ -59,6 +61,11 @@ public:
                                            record.settled_failed_writes != at_start_[node].failed_writes;
                     record.is_unconfirmed = may_have_missed_writes && (was_dirty || record.is_unconfirmed);
                     if (was_dirty) record.complete_in.reset();
+                    const bool has_missed_since_open =
+                        at_start_[node].doubts > std::max(record.settled_doubts, record.inherited_doubts) ||
+                        at_start_[node].failed_writes != record.settled_failed_writes;
+                    record.may_lack_unsynced_writes =
+                        has_skipped_unsynced && (has_missed_since_open || record.may_lack_unsynced_writes);
                     record.settled_doubts = at_start_[node].doubts;
                     record.settled_failed_writes = at_start_[node].failed_writes;
                     if (dropped_hints) record.settled_refusals = at_start_[node].dropped_hints;
@@ -88,14 +95,19 @@ private:
         bool is_running = false;
     };
 
-    // The number of members that have not taken part in the whole pass.
+    // Returns whether a member has not taken part in the whole pass.
+    bool is_absent(NodeId node) const {
+        const auto& slot = cluster_.node_slot(node);
+        return cluster_.known(node) && !(at_start_[node.number].is_running && slot.is_running() && !slot.is_failing());
+    }
+    bool is_any_absent_unsynced() const {
+        for (NodeId node{0}; node.number < at_start_.size(); ++node.number)
+            if (is_absent(node) && cluster_.node_slot(node).may_have_unsynced_writes()) return true;
+        return false;
+    }
     std::size_t count_absent() const {
         std::size_t absent = 0;
-        for (NodeId node{0}; node.number < at_start_.size(); ++node.number) {
-            const auto& slot = cluster_.node_slot(node);
-            const bool took_part = at_start_[node.number].is_running && slot.is_running() && !slot.is_failing();
-            absent += cluster_.known(node) && !took_part;
-        }
+        for (NodeId node{0}; node.number < at_start_.size(); ++node.number) absent += is_absent(node);
         return absent;
     }
 

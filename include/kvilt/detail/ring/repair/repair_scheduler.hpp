@@ -344,6 +344,11 @@ private:
             auto& slot = cluster_.node_slot(node);
             const std::optional<Error> why_down = slot.record().down_reason;
             DamageRepair<Ring> damage_repair(cluster_, node, accepted, trusts_unidentified);
+            std::optional<RepairOutage::Scope> outage;
+            if constexpr (isolates_disks<Ring>)
+                if (cluster_.nodes().supervisor() != nullptr)
+                    outage.emplace(cluster_.upkeep().repair_outage,
+                                   to_us(cluster_.nodes().slow_disk_options().request_timeout));
             Result<void> result = damage_repair.run();
             if (!result && why_down) slot.set_down_reason(*why_down);
             if (!result && result.error() == Errc::corruption && accepted == AcceptedLoss::everything &&
@@ -357,6 +362,7 @@ private:
                 shards_short_ += damage_repair.shards_short();
                 cluster_.nodes().monitor().count(Repaired::nodes, 1);
             }
+            outage.reset();
             if (damage_repair.was_settled())
                 slot.change_record([](NodeRecord& record) { record.doubts_after_repair = record.doubts; });
             KVILT_TRY(result);

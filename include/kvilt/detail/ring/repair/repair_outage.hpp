@@ -1,0 +1,43 @@
+// Lets requests wait for a node that is down only because its files are being repaired.
+// docs/decisions/0086-repair-before-deleting.md
+#pragma once
+
+#include <kvilt/detail/ring/isolation/steady_time.hpp>
+
+#include <atomic>
+#include <thread>
+
+namespace kvilt::cluster {
+
+// A key that is damaged on another replica has no quorum during the repair. The timeout counts from the start of the
+// repair, so that a few such keys cannot tie up all client threads throughout a long one. Thread-safe.
+class RepairOutage {
+public:
+    // Marks a repair. Repairs must not run concurrently.
+    class [[nodiscard]] Scope {
+    public:
+        Scope(RepairOutage& outage, std::uint64_t timeout_us) noexcept : outage_(outage) {
+            outage_.deadline_us_.store(steady_us() + timeout_us);
+        }
+        Scope(const Scope&) = delete;
+        Scope& operator=(const Scope&) = delete;
+        ~Scope() { outage_.deadline_us_.store(0); }
+
+    private:
+        RepairOutage& outage_;
+    };
+
+    // Returns true if a repair was in progress and has ended in time.
+    [[gnu::noinline]] bool wait() const {
+        for (const std::uint64_t deadline_us = deadline_us_.load(); deadline_us != 0 && steady_us() < deadline_us;) {
+            std::this_thread::sleep_for(std::chrono::milliseconds(5));
+            if (deadline_us_.load() != deadline_us) return true;
+        }
+        return false;
+    }
+
+private:
+    std::atomic<std::uint64_t> deadline_us_{0};
+};
+
+} // namespace kvilt::cluster
