@@ -325,7 +325,10 @@ public:
             else
                 return {};
         }));
-        if constexpr (members_can_change<Ring>) return members().catch_up_if_behind();
+        if constexpr (members_can_change<Ring>) {
+            const std::lock_guard lock(operator_mutex_);
+            return members().catch_up_if_behind();
+        }
         return {};
     }
     Result<std::uint64_t> verify() const {

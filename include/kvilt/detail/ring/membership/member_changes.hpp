@@ -123,9 +123,8 @@ public:
         return placement().members_version() == 0 ? MoveReport() : run({}, progress);
     }
 
-    // Starts `change`, if any, and moves one batch of shards. Called by RepairScheduler, which holds members_mutex.
+    // Starts `change`, if any, and moves one batch of shards. Requires members_mutex and operator_mutex().
     Result<void> move_next(MoveReport& report, MemberChange change = {}) {
-        const std::lock_guard lock(cluster_.operator_mutex());
         bool settled = false;
         KVILT_TRY(move_batch(change, settled, report));
         remove_departed();

@@ -97,9 +97,8 @@ public:
         return first;
     }
 
-    // Like catch_up_with_members(), but takes the lock and closes the gate, and only if a node is behind.
+    // Like catch_up_with_members(), but closes the gate, and only if a node is behind. Requires operator_mutex().
     Result<void> catch_up_if_behind() {
-        const std::lock_guard lock(cluster_.operator_mutex());
         bool behind = false;
         (void)nodes_.each([&](NodeId, auto& member) -> Result<void> {
             behind = behind || !member.knows_members();

@@ -10,6 +10,8 @@
 // 3. On-demand repairs need only operator_mutex(), and do not touch the state of background work.
 // 4. Tasks skip congested nodes, and tasks that need every node are postponed while any node is congested. A disk that
 //    hangs in the middle of a task is fenced; see Supervisor::Impatience.
+// 5. The decision to restart, probe, rebuild or remove a node is made and carried out without releasing
+//    operator_mutex(). Otherwise, it could undo a stop(), crash() or start() that came in between.
 #pragma once
 
 #include <kvilt/detail/engine/read/scrubber.hpp>
@@ -399,6 +401,15 @@ private:
         return work;
     }
 
+    // Takes operator_mutex() if is_needed() holds both before and after taking it. The first check keeps maintenance
+    // from waiting for an admin call when it has nothing to do.
+    std::unique_lock<typename P::Threads::Mutex> lock_if(kvilt::detail::FunctionRef<bool()> is_needed) {
+        std::unique_lock lock(cluster_.operator_mutex(), std::defer_lock);
+        if (is_needed()) lock.lock();
+        if (lock && !is_needed()) lock.unlock();
+        return lock;
+    }
+
     // Calls do_task() until it returns false because nothing is due, or the budget is used up. Requires mutex_.
     MaintainReport run_tasks(const MaintainOptions& options, kvilt::detail::FunctionRef<bool()> do_task) {
         options_ = options;
@@ -497,10 +508,11 @@ private:
         return true;
     }
     bool restart(NodeId node) {
-        const NodeRecord record = cluster_.node_slot(node).record();
-        if (!record.stalled || record.stopped || record.next_attempt_us > now_us()) return false;
-        const std::lock_guard lock(cluster_.operator_mutex());
-        if (!cluster_.opener().check_not_hung(node) || !is_none_congested()) return false;
+        const auto lock = lock_if([&] {
+            const NodeRecord record = cluster_.node_slot(node).record();
+            return record.stalled && !record.stopped && record.next_attempt_us <= now_us();
+        });
+        if (!lock || !cluster_.opener().check_not_hung(node) || !is_none_congested()) return false;
         const Result<void> started = start_unless_stopped(node);
         report_.started += started.has_value();
         note_attempt(node, started);
@@ -531,26 +543,30 @@ private:
 
     bool recover_nodes(std::uint64_t drill_us) {
         if (now_us() >= next_file_probe_us_) detect_deleted_files();
-        for (std::uint32_t number = 0; number < nodes(); ++number) {
-            const NodeId node{number};
-            if (!cluster_.known(node)) continue;
-            const NodeRecord record = cluster_.node_slot(node).record();
-            if (record.next_attempt_us > now_us() || cluster_.node_slot(node).is_congested()) continue;
-            if (record.stalled && !cluster_.opener().check_not_hung(node) &&
-                cluster_.node_slot(node).down_us() < to_us(options_.remove_after))
-                continue;
-            bool is_healthy = true;
-            const bool running = cluster_.node_slot(node).with([&](Node& member) {
-                if (member.failed_writes() > record.settled_failed_writes) (void)member.engine().check_present();
-                is_healthy = member.can_write() && !member.engine().device_full() && member.knows_members();
-            });
-            if (running && is_healthy && record.why_not_mended && !needs_scrub(node, record)) note_attempt(node, {});
-            if ((running ? is_healthy : record.stopped) || !is_none_congested()) continue;
-            if (!running && !record.down_reason && cluster_.node_slot(node).down_us() < drill_us) continue;
-            note_attempt(node, running ? resume(node) : start(node));
-            return true;
-        }
+        for (NodeId node{0}; node.number < nodes(); ++node.number)
+            if (const auto lock = lock_if([&] { return needs_recovery(node, drill_us); })) {
+                note_attempt(node, is_running(node) ? resume(node) : start(node));
+                return true;
+            }
         return false;
+    }
+
+    // Also clears the error of the last attempt if the node has recovered by itself.
+    bool needs_recovery(NodeId node, std::uint64_t drill_us) {
+        if (!cluster_.known(node)) return false;
+        auto& slot = cluster_.node_slot(node);
+        const NodeRecord record = slot.record();
+        if (record.next_attempt_us > now_us() || slot.is_congested()) return false;
+        if (record.stalled && !cluster_.opener().check_not_hung(node) && slot.down_us() < to_us(options_.remove_after))
+            return false;
+        bool is_healthy = true;
+        const bool running = slot.with([&](Node& member) {
+            if (member.failed_writes() > record.settled_failed_writes) (void)member.engine().check_present();
+            is_healthy = member.can_write() && !member.engine().device_full() && member.knows_members();
+        });
+        if (running && is_healthy && record.why_not_mended && !needs_scrub(node, record)) note_attempt(node, {});
+        if ((running ? is_healthy : record.stopped) || !is_none_congested()) return false;
+        return running || record.down_reason || slot.down_us() >= drill_us;
     }
 
     // A node keeps running after its files are deleted, and would otherwise notice only on its next sync.
@@ -578,6 +594,8 @@ private:
         });
     }
 
+    // ---- Recovery of one node, under operator_mutex()
+
     Result<void> resume(NodeId node) {
         Result<void> resumed;
         if constexpr (P::on_disk) resumed = resume_engine(node);
@@ -596,7 +614,6 @@ private:
         KVILT_TRY(cluster_.opener().probe_disk(node)); // each failed resume() would leave a file behind
         auto& slot = cluster_.node_slot(node);
         Result<void> resumed;
-        const std::lock_guard lock(cluster_.operator_mutex());
         slot.with([&](Node& member) {
             resumed = member.engine().resume();
             // Only a successful write shows an engine that its disk is no longer full.
@@ -620,13 +637,8 @@ private:
     }
 
     Result<void> start(NodeId node) {
-        Result<void> started;
-        bool was_half_rebuilt = false;
-        {
-            const std::lock_guard lock(cluster_.operator_mutex());
-            started = start_unless_stopped(node);
-            if (!started && started.error() == Errc::not_found) was_half_rebuilt = is_half_rebuilt(node);
-        }
+        Result<void> started = start_unless_stopped(node);
+        const bool was_half_rebuilt = !started && started.error() == Errc::not_found && is_half_rebuilt(node);
         senders_done_ = 0; // other nodes may hold hints for it
         report_.started += started.has_value();
         const std::uint64_t down_us = cluster_.node_slot(node).down_us();
@@ -662,6 +674,28 @@ private:
         return lost_us < to_us(options_.rebuild_after) ? why : rebuild(node, AcceptedLoss::some_writes);
     }
 
+    // A read error may only mean that the device was briefly disconnected, so it must occur twice to cause a rebuild.
+    bool must_rebuild(NodeId node, const Error& error) const {
+        if (error == Errc::corruption) return true;
+        if constexpr (P::on_disk)
+            return is_damage(error) && cluster_.node_slot(node).record().attempts != 0 &&
+                   cluster_.opener().probe_disk(node);
+        return false;
+    }
+
+    // Repairs a damaged node or, if some loss is accepted, refills one that has lost its files.
+    Result<void> rebuild(NodeId node, AcceptedLoss accepted = AcceptedLoss::none) {
+        KVILT_ASSERT(is_running(node) || !cluster_.node_slot(node).record().stopped);
+        repaired_cells_ = 0;
+        if (accepted != AcceptedLoss::none && !repair_before_rebuilding({node}, accepted).rebuilt.empty()) return {};
+        KVILT_TRY(accepted == AcceptedLoss::none ? repair_or_rebuild(node)
+                                                 : Rebuild<Ring>(cluster_, accepted).run(node));
+        report_.cells += repaired_cells_;
+        ++report_.rebuilt;
+        senders_done_ = 0;
+        return {};
+    }
+
     // ---- Hinted handoff
 
     // Visits the senders round robin, starting where the previous call stopped, so that a small budget starves none of
@@ -680,6 +714,7 @@ private:
             const bool is_due = cluster_.upkeep().changes.load() == 0 && cluster_.members().members_are_changing();
             if (!is_due || now_us() < next_move_us_) return false;
             MoveReport moved;
+            const std::lock_guard lock(cluster_.operator_mutex());
             const Result<void> done = MemberChanges<Ring>(cluster_).move_next(moved);
             next_move_us_ = done ? 0 : now_us() + 60 * second_us; // a node may be down or full
             cluster_.upkeep().note_outcome(Task::move_shards, done);
@@ -800,44 +835,28 @@ private:
 
     void scrub_next_file(NodeId node) {
         Result<bool> more = false;
-        cluster_.node_slot(node).with([&](Node& member) { more = scrubber_->step(member.engine()); });
+        const auto is_same_run = [&] { return cluster_.node_slot(node).record().runs == scrubbed_run_; };
+        bool has_stepped = false;
+        cluster_.node_slot(node).with([&](Node& member) {
+            has_stepped = is_same_run();
+            if (has_stepped) more = scrubber_->step(member.engine());
+        });
         report_.checked_files += more && *more;
         if (more && *more) return;
         scrubber_.reset();
+        const auto lock = lock_if([&] { return has_stepped && is_same_run(); });
+        if (!lock) return; // the result says nothing about the files that the node has now
+        if (!more) cluster_.node_slot(node).note_error(more.error());
+        if (!is_running(node)) return;
         Result<void> outcome;
-        if (more) {
+        if (more)
             note_intact(node);
-        } else {
-            cluster_.node_slot(node).note_error(more.error());
+        else
             outcome = must_rebuild(node, more.error()) ? rebuild(node) : std::unexpected(more.error());
-        }
         if (outcome)
             cluster_.node_slot(node).with(
                 [&](Node& member) { outcome = member.metadata().write("checked", wall_us()); });
         note_attempt(node, outcome);
-    }
-
-    // A read error may only mean that the device was briefly disconnected, so it must occur twice to cause a rebuild.
-    bool must_rebuild(NodeId node, const Error& error) const {
-        if (error == Errc::corruption) return true;
-        if constexpr (P::on_disk)
-            return is_damage(error) && cluster_.node_slot(node).record().attempts != 0 &&
-                   cluster_.opener().probe_disk(node);
-        return false;
-    }
-
-    // Repairs a damaged node or, if some loss is accepted, refills one that has lost its files.
-    Result<void> rebuild(NodeId node, AcceptedLoss accepted = AcceptedLoss::none) {
-        const std::lock_guard lock(cluster_.operator_mutex());
-        if (cluster_.node_slot(node).record().stopped) return {}; // while we were waiting for the lock
-        repaired_cells_ = 0;
-        if (accepted != AcceptedLoss::none && !repair_before_rebuilding({node}, accepted).rebuilt.empty()) return {};
-        KVILT_TRY(accepted == AcceptedLoss::none ? repair_or_rebuild(node)
-                                                 : Rebuild<Ring>(cluster_, accepted).run(node));
-        report_.cells += repaired_cells_;
-        ++report_.rebuilt;
-        senders_done_ = 0;
-        return {};
     }
 
     Cluster<Ring>& cluster_;
