@@ -28,7 +28,11 @@ int main() {
     orders.cluster().maintain_every(100ms, {.rebuild_after = 100ms}).value();
     for (int order = 0; order < 10'000; ++order) orders.put("order " + std::to_string(order), "open").value();
 
-    std::filesystem::remove_all("disks/2/orders"); // simulates swapping in an empty disk
+    // Simulates swapping in an empty disk. The running node may create a file meanwhile, which makes the call fail.
+    std::error_code failed;
+    do {
+        std::filesystem::remove_all("disks/2/orders", failed);
+    } while (failed == std::errc::directory_not_empty || failed == std::errc::no_such_file_or_directory);
     orders.put("order 8", "paid", {.sync = true}).value();
     while (!std::filesystem::exists("disks/2/orders") || !orders.cluster().health().empty())
         std::this_thread::sleep_for(std::chrono::milliseconds(10));
