@@ -7,6 +7,7 @@
 #include <kvilt/detail/ring/isolation/isolated_node.hpp>
 #include <kvilt/detail/ring/member.hpp>
 #include <kvilt/detail/ring/open/node_record.hpp>
+#include <kvilt/detail/ring/protocol/refuse_when_down.hpp>
 
 #include <memory>
 #include <mutex>
@@ -36,7 +37,14 @@ public:
     virtual ~NodeSlotBase() = default;
 
     void open() noexcept { in_flight_.open(); }
-    void close() noexcept { in_flight_.close(); }
+    // Records the time first, because other threads see the node as down while this waits for the calls in flight.
+    void close() {
+        if (is_running()) {
+            const std::uint64_t now_us = to_us(clock_.monotonic_time());
+            change_record([&](NodeRecord& record) { record.down_since_us = now_us; });
+        }
+        in_flight_.close();
+    }
 
     // Thread-safe.
     NodeRecord record() const {
@@ -123,6 +131,7 @@ protected:
             const std::uint64_t settled = is_first_run ? record.doubts : record.settled_doubts;
             if (!directory.empty()) record.directory = directory;
             record = {.directory = std::move(record.directory),
+                      .down_since_us = record.down_since_us, // the node counts as down until open()
                       .runs = record.runs + 1,
                       .doubts = record.doubts + in_doubt,
                       .settled_doubts = settled,
@@ -158,8 +167,8 @@ private:
     mutable std::uint64_t counted_misses_ = 0;
 };
 
-// A node that is down does not answer. Messages may arrive from any thread, but attach() and detach() need external
-// synchronization.
+// A node that is down refuses updates and ignores other requests. Messages may arrive from any thread, but attach() and
+// detach() need external synchronization.
 template <class Ring>
 class NodeSlot final : public NodeSlotBase<typename Ring::Threads> {
 public:
@@ -183,7 +192,8 @@ public:
                 if (!receive_without_waiting(request, sink)) isolation_->defer(request, sink, *client);
                 return;
             }
-        if (const CallGuard guard(this->in_flight()); guard) member_->receive(request, sink);
+        if (const CallGuard guard(this->in_flight()); guard) return member_->receive(request, sink);
+        refuse_when_down(request, sink);
     }
 
     // Installs a running node. It becomes reachable immediately if `opens` is set, and otherwise after open().
@@ -240,7 +250,10 @@ private:
     // Returns false if the request has had no effect, and must be queued.
     [[gnu::always_inline]] bool receive_without_waiting(const Message& request, ReplySink& sink) {
         const CallGuard guard(this->in_flight());
-        if (!guard) return true;
+        if (!guard) {
+            refuse_when_down(request, sink);
+            return true;
+        }
         const bool is_durable = member_->engine().syncs({.sync = request.sync});
         if (!isolation_->may_try(request, is_durable)) return false;
         const kvilt::detail::NoWait no_wait(is_durable);

@@ -13,6 +13,7 @@
 #include <kvilt/detail/env/no_wait.hpp>
 #include <kvilt/detail/ring/isolation/elastic_threads.hpp>
 #include <kvilt/detail/ring/isolation/mailbox.hpp>
+#include <kvilt/detail/ring/protocol/refuse_when_down.hpp>
 #include <kvilt/env/network.hpp>
 
 #include <vector>
@@ -95,7 +96,7 @@ public:
         for (; !jobs_.empty(); jobs_.pop_front()) {
             const Job& job = jobs_.front();
             any_write = any_write || !only_reads(job.request->message().kind);
-            if (job.mailbox != nullptr) job.mailbox->deliver(nullptr);
+            if (job.mailbox != nullptr) job.mailbox->deliver(refusal_of(job));
             bytes_.fetch_sub(job.cost, std::memory_order_relaxed);
             unapplied_.fetch_sub(1);
         }
@@ -136,6 +137,13 @@ private:
         bool has_turn = true;
         std::unique_ptr<OwnedMessage> answer{};
     };
+
+    std::unique_ptr<OwnedMessage> refusal_of(const Job& job) noexcept {
+        Execution execution(*this, true);
+        KVILT_TRY_BLOCK { refuse_when_down(job.request->message(), execution); }
+        KVILT_CATCH(...) {} // a lost reply
+        return std::move(execution.answer);
+    }
 
     // The following functions require the lock.
 

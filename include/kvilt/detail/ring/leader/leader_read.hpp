@@ -160,7 +160,12 @@ private:
         if (this->done()) return;
         if (++summary_.replies >= needed_) this->finish();
     }
-    void on_catch_up_failed(NodeId) override {}
+    // If the leader went down after it had answered, no follower can catch up with it any more.
+    void on_catch_up_failed(NodeId) override {
+        if (this->done() || this->coordinator().alive(this->leader().node)) return;
+        this->drop_target();
+        find_leader_again();
+    }
     void on_deposed() override {
         if (!this->done()) find_leader_again();
     }

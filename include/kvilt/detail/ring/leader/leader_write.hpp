@@ -127,10 +127,11 @@ private:
         this->ask(this->leader().node, Purpose::confirm, 0, sync);
     }
 
-    // If the leader itself rejects the write, nothing was written. Errc::unavailable reveals a fence.
+    // If the leader itself rejects the write, nothing was written. Errc::unavailable reveals a fence, and
+    // Errc::closed means that the leader has just gone down.
     void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
         if (sent.purpose != Purpose::request) return;
-        if (code != Errc::unavailable && !this->gives_up_leader(sent.node, code, why))
+        if (code != Errc::unavailable && code != Errc::closed && !this->gives_up_leader(sent.node, code, why))
             return this->fail(code, "write", std::string(why));
         sent_ = false;
         this->poll_voters();

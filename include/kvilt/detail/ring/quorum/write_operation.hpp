@@ -281,6 +281,13 @@ private:
             sent_ = false;
             return begin_update();
         }
+        if (message.error == Errc::closed) { // see refuse_when_down()
+            for (auto& target : replicas_.targets())
+                if (target.replica == updater_) target.alive = false;
+            failed_.push_back(updater_);
+            sent_ = false;
+            return begin_update();
+        }
         if (message.error && is_storage_failure(*message.error)) {
             note_refusal(message);
             sent_ = false;
