@@ -104,6 +104,7 @@ void grow_under_writes(HashRing& ring, const Dump& dump, const std::vector<std::
         print_load(event, ring, packages);
     }
     ring.cluster().crash(NodeId{1}).value();
+    ring.cluster().stop(NodeId{1}).value(); // keeps maintenance from restarting it while its files are deleted
     std::filesystem::remove_all("stores/ring/node-1");
     ring.cluster().replace(NodeId{1}, {.directory = "stores/new disk"}).value();
     std::cout << "       Node 1 lost its disk and was rebuilt on a new one\n";

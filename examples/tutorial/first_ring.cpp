@@ -40,7 +40,7 @@ int main() {
     cluster.start(kvilt::NodeId{0}).value();
     std::cout << "differences after restart: " << cluster.differences().value() << '\n';
 
-    cluster.crash(kvilt::NodeId{2}).value();
+    cluster.stop(kvilt::NodeId{2}).value();
     std::filesystem::remove_all("ring-data/node-2");
     cluster.rebuild(kvilt::NodeId{2}).value();
     std::cout << "differences after rebuild: " << cluster.differences().value() << '\n';
