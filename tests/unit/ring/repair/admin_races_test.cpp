@@ -220,3 +220,19 @@ TEST_CASE("maintenance leaves a node's disk alone once stop() or crash() has ret
             CHECK(point > 5);
         }
 }
+
+TEST_CASE("admin calls do not wait for the disk timeout if a disk hangs while maintenance probes it") {
+    SlowWorld world;
+    Careful store = world.open<Careful>(synced<Careful>());
+    world.memory().inject({.kind = CallKind::sync, .path = "node-1/log-"});
+    store.put("key", "value").value();
+    world.hang([](const Call& call) { return is_on(call, 1) && call.kind == CallKind::write && call.bytes == 64_KiB; });
+    store.cluster().maintain_every(10ms).value();
+    REQUIRE(eventually([&] { return world.stuck_calls() != 0; }));
+    auto stopped = std::async(std::launch::async, [&] { return store.cluster().stop(NodeId{2}); });
+    CHECK(eventually([&] { return stopped.wait_for(0s) == std::future_status::ready; }));
+    world.heal();
+    CHECK(stopped.get().has_value());
+    (void)store.cluster().start(NodeId{2}); // reports node 1 if that is still read-only
+    CHECK(eventually([&] { return has_recovered(store, 1); }));
+}

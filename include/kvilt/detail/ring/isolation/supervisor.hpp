@@ -214,10 +214,14 @@ private:
         if (is_running && is_dispensable && std::min(node->update_wait_us, stalled_us) >= NodeDisk::client_patience_us)
             return true;
         const bool is_known_hung = is_running && node->health.is_slow() && stalled_us >= impatient_timeout_us;
+        // Maintenance probes and reads the directory of a running node through a NodeDisk of its own.
+        const bool has_running_node = std::any_of(nodes_.begin(), nodes_.end(), [&](const Watched& each) {
+            return each.run.disk != nullptr && each.run.disk->directory() == disk.directory();
+        });
         return std::any_of(waiters_.begin(), waiters_.end(), [&](const Waiter& waiter) {
             if (waiter.directory == disk.directory())
                 return is_known_hung || stalled_us >= waiter.timeout_us || hangs_alone(disk, stalled_us);
-            return waiter.directory.empty() && is_running && is_outlier && stalled_us >= waiter.timeout_us &&
+            return waiter.directory.empty() && has_running_node && is_outlier && stalled_us >= waiter.timeout_us &&
                    waiter.ticks > impatient_after_ticks;
         });
     }
