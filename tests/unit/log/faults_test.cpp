@@ -96,6 +96,25 @@ TEST_CASE("the file of a failed segment is not reused") {
     }
 }
 
+TEST_CASE_TEMPLATE("a file that is freed during a failing sync is not reused", L, log::Mapped, log::Written,
+                   log::Buffered) {
+    LogFixture<L> fixture({.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB});
+    auto& harness = fixture.harness;
+    REQUIRE(harness.append());
+    REQUIRE(harness.rotate());
+    REQUIRE(harness.append());
+    fixture.world.inject({.kind = CallKind::sync});
+    fixture.world.on_call([&](const Call& call) {
+        if (call.kind == CallKind::sync && call.failed) harness.free_oldest();
+    });
+    CHECK(harness.sync());
+    harness.remove_freed();
+    REQUIRE_FALSE(fixture.world.files().exists("d/log-000001").value());
+    REQUIRE(harness.rotate());
+    REQUIRE(harness.append());
+    CHECK(harness.sync());
+}
+
 TEST_CASE("the file with records wins if two files have the same segment number") {
     LogFixture<log::Written> fixture({.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB});
     auto& harness = fixture.harness;

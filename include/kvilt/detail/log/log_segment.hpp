@@ -36,7 +36,7 @@ struct LogSegment {
     std::size_t capacity = 0;
     Memory memory{};
     Result<void> written{};   // holds the error after a failed write or sync
-    bool recyclable = true;   // false if the file was closed or replaced, or subscribers may read it
+    bool recyclable = true;   // false if the file was closed or replaced, or subscribers or a sync may use it
     bool small_pages = false; // see SegmentLog::adapt_to_syncs(); writer only
     // True if the file has other hard links, as in a copy of the store made with `cp -al`. Such a file is never
     // appended to or recycled. It is mapped privately, because the links between records are addresses in this process.

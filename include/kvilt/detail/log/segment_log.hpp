@@ -190,8 +190,8 @@ public:
             }
             const kvilt::detail::MutexLock lock(mutex_);
             Segment* segment = segments_.find(one.number);
-            if (!done) one.segment->fail(done.error());
-            if (segment == nullptr) continue; // freed during the sync, so the result is irrelevant
+            if (segment == nullptr) continue; // freed during the sync, so the result is irrelevant: see free()
+            if (!done) segment->fail(done.error());
             if (!done) return done;
             segment->synced_end = std::min(one.end, segment->end.load(std::memory_order_relaxed)); // see roll_back()
             advance_synced();
@@ -302,6 +302,9 @@ public:
             const kvilt::detail::MutexLock lock(mutex_);
             gone = segments_.take(number);
             if (gone == nullptr) return;
+            // A sync that still uses the file may yet fail, or consume an error that belongs to the next segment. New
+            // references are taken only under mutex_, so the count cannot be too low.
+            if (gone.use_count() > 1) gone->recyclable = false;
             if (gone.get() == active_) active_ = nullptr;
             advance_synced();
         }
