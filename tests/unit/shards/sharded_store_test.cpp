@@ -223,7 +223,10 @@ TEST_CASE("a store on a hash ring can be reopened with merged scans but not with
     REQUIRE_FALSE(refused);
     CHECK(refused.error() == Errc::incompatible);
     CHECK(refused.error().message().find("\"ring/128/nodes/3\" on disk and \"ring/128/nodes/4\"") != std::string::npos);
-    CHECK_FALSE(OnDisk<partition::Ring<64>>::open("store", {}, world.environment()));
+    CHECK(refused.error().message().contains("list the nodes that the store was created with"));
+    const auto other = OnDisk<partition::Ring<64>>::open("store", {}, world.environment());
+    REQUIRE_FALSE(other);
+    CHECK(other.error().message().contains("open it with the composition that wrote it"));
     CHECK_FALSE(OnDisk<MergedSlots>::open("store", {}, world.environment()));
 }
 

@@ -68,6 +68,9 @@ KVILT_DECL Result<void> compare_formats(const std::string& directory, const Form
             difference += ": a program has written TTLs, so add conflict::Expiring to this store type";
         else if (slot == range_tombstone_format && is == "nothing")
             difference += ": a program has erased a range, so use memtable::Art in this store type";
+        else if (slot == "partition layout" && was.substr(0, was.rfind("/nodes/")) == is.substr(0, is.rfind("/nodes/")))
+            difference += ": list the nodes that the store was created with, because a ring remembers those that have "
+                          "joined or left since. A store without replicas can change its nodes only through copy()";
         else
             is_other_composition = true;
     };
