@@ -147,7 +147,7 @@ set(unit_groups
     "ring=allocations/ring_hot_path|transfer/dual_store"
     "documented_rings=ring/(client|disk_faults|durability|golden_rings|metrics|storage_errors|ttl_formats)"
     "documented_rings=ring/(isolation/stalls|membership/consistent_hashing|open/first_disk|open/restored_ring)"
-    "documented_rings=ring/repair/(admin_races|damage_repair)"
+    "documented_rings=ring/(membership/bad_disk_during_move|repair/admin_races|repair/damage_repair)"
     "collections=txn"
     "env=testing/memory_world")
 

@@ -170,6 +170,31 @@ public:
     {
         return members_.received_moves().size();
     }
+    std::uint64_t moves_version() const noexcept
+        requires Ring::has_member_table
+    {
+        return members_.moves_version();
+    }
+    // Returns the incoming shards of each source that is still a member.
+    std::map<NodeId, std::vector<ShardId>> shards_by_source() const
+        requires Ring::has_member_table
+    {
+        std::map<NodeId, std::vector<ShardId>> shards;
+        for (const ShardMove& move : members_.received_moves())
+            if (coordinator_.placement().is_member(move.from)) shards[move.from].push_back(move.shard);
+        return shards;
+    }
+    // Call after receive_shards() has failed, in a ring that delivers messages at once. Copies each source that still
+    // works, and starts to serve reads of its shards.
+    void copy_working_sources()
+        requires(!Ring::has_leader && Ring::has_member_table)
+    {
+        for (auto& [source, shards] : shards_by_source()) {
+            std::vector<RepairLeg> legs{{source, std::move(shards), true}};
+            ReceiveShards copy(coordinator_, replica_store_, comparer_, std::move(legs), members_.moves_version());
+            if (copy.run() && replica_store_.sync_if_needed(true)) members_.note_copied_source(source);
+        }
+    }
     // Fetches each incoming shard from the source of its move. Fetches from all replicas if the source is dead, and
     // also if the conflict policy needs the current cell: this node may have held the shard before, and would otherwise
     // replace its own earlier writes that the source lacks.

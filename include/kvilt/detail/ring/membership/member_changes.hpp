@@ -100,7 +100,7 @@ public:
     Result<MoveReport> set_capacity(NodeId node, double capacity, const MoveProgress& progress) {
         KVILT_TRY(check_member(node));
         KVILT_TRY(check_capacity(capacity));
-        NodeSpec spec = placement().members().members[node.number].spec;
+        NodeSpec spec = spec_of(node);
         spec.capacity = capacity;
         return run({MemberChange::Kind::specify, node, std::move(spec)}, progress);
     }
@@ -120,7 +120,11 @@ public:
     }
 
     Result<MoveReport> continue_moves(const MoveProgress& progress) {
-        return placement().members_version() == 0 ? MoveReport() : run({}, progress);
+        {
+            const typename Gate::Pass pass(cluster_.nodes().gate());
+            if (placement().members_version() == 0) return MoveReport();
+        }
+        return run({}, progress);
     }
 
     // Starts `change`, if any, and moves one batch of shards. Requires members_mutex and operator_mutex().
@@ -172,10 +176,15 @@ private:
     std::uint32_t front() const noexcept { return cluster_.front().number; }
     static std::string name_of(NodeId node) { return "node " + std::to_string(node.number); }
 
+    NodeSpec spec_of(NodeId node) const {
+        const typename Gate::Pass pass(cluster_.nodes().gate()); // another thread may be replacing the table
+        return placement().members().members[node.number].spec;
+    }
+
     // ---- Validation
 
     Result<void> check_member(NodeId node) const {
-        if (cluster_.known(node)) return {};
+        if (cluster_.nodes().find_slot(node) != nullptr) return {};
         return failure(Errc::invalid_argument, "look up node", "there is no " + name_of(node) + " in this ring");
     }
     static Result<void> check_capacity(double capacity) {
@@ -317,7 +326,10 @@ private:
             {
                 const Lock lock(cluster_);
                 began_us = to_us(clock.monotonic_time());
-                KVILT_TRY(move_batch(change, settled, report));
+                if (Result<void> moved = move_batch(change, settled, report); !moved) {
+                    moved.error().subject = without_engine_advice(std::move(moved.error().subject));
+                    return std::unexpected(std::move(moved).error());
+                }
                 remove_departed();
                 report.remaining = remaining_moves(placement());
             }

@@ -8,7 +8,9 @@
 #include <kvilt/detail/ring/node/replica_store.hpp>
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
 
+#include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -33,6 +35,7 @@ public:
     explicit FixedMembers(const PlacementBase& placement) : placement_(placement) {}
     PlacementVersion version() const noexcept { return placement_.placement_version(); }
     static bool lacks(ShardId) noexcept { return false; }
+    static bool has_copied_source(ShardId) noexcept { return false; }
 
 private:
     const PlacementBase& placement_;
@@ -136,6 +139,18 @@ public:
 
     std::uint64_t moves_version() const noexcept { return moves_version_; }
 
+    // One bad disk keeps a node from finishing its moves, but not from copying the other sources. It can then answer
+    // reads in their place. This is not recorded, so a restarted node compares itself with those sources again.
+    void note_copied_source(NodeId source) {
+        const std::lock_guard lock(copied_mutex_);
+        copied_sources_.insert(source.number);
+    }
+    [[gnu::noinline]] bool has_copied_source(ShardId shard) const {
+        const ShardMove* const move = incoming(shard);
+        const std::lock_guard lock(copied_mutex_);
+        return move != nullptr && copied_sources_.contains(move->from.number);
+    }
+
     // Call once the node has received everything that the others had for the moves of `version`. Does nothing if other
     // moves have started since.
     Result<void> finish_receiving(std::uint64_t version) {
@@ -174,10 +189,11 @@ private:
         return failure(Errc::incompatible, "adopt members", "the member table belongs to another ring");
     }
 
-    bool is_incoming(ShardId shard) const noexcept {
+    bool is_incoming(ShardId shard) const noexcept { return incoming(shard) != nullptr; }
+    const ShardMove* incoming(ShardId shard) const noexcept {
         const auto at = std::lower_bound(moves_.begin(), moves_.end(), shard,
                                          [](const ShardMove& move, ShardId wanted) { return move.shard < wanted; });
-        return at != moves_.end() && at->shard == shard;
+        return at != moves_.end() && at->shard == shard ? &*at : nullptr;
     }
 
     // Applies a table that is already recorded. Runs again after a crash.
@@ -186,7 +202,7 @@ private:
         moves_.clear();
         for (const ShardMove& move : table.moves)
             if (move.to == self_) moves_.push_back(move);
-        moves_version_ = table.moves_version;
+        if (std::exchange(moves_version_, table.moves_version) != table.moves_version) copied_sources_.clear();
         receives_.store(!moves_.empty() && received_version_ != moves_version_, std::memory_order_release);
         if (hints_.count() == 0) return {};
         KVILT_TRY(readdress_hints(table, now_us));
@@ -227,6 +243,8 @@ private:
     std::uint64_t received_version_ = 0;
     std::vector<ShardId> given_up_{};
     typename P::Threads::template Atomic<bool> receives_{false};
+    [[no_unique_address]] mutable typename P::Threads::Mutex copied_mutex_{};
+    std::set<std::uint32_t> copied_sources_{}; // in the moves of moves_version_
 };
 
 } // namespace kvilt::cluster

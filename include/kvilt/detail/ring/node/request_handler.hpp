@@ -52,7 +52,10 @@ public:
     }
 
     void count_failed_write(const Message& request, const Error& error) noexcept {
-        if (!is_write(request) || !is_failed_write(error)) return;
+        if (!is_write(request)) return;
+        // This node has missed a member table, and the other replicas accept the write.
+        if (request.placement_version > members_.version()) return void(failed_writes_.fetch_add(1));
+        if (!is_failed_write(error)) return;
         failed_writes_.fetch_add(1);
         if (error.os_code != 0 && replica_store_.engine().healthy()) failed_at_.store(metadata_.writes());
         coordinator_.note_storage_failure();
@@ -73,7 +76,8 @@ public:
         reply.error = error.code;
         reply.cell.reset();
         reply.payload = why;
-        reply.fence_epoch = metadata_.fence_epoch(); // see Coordinator::learn_from
+        reply.fence_epoch = metadata_.fence_epoch();  // see Coordinator::learn_from
+        reply.placement_version = members_.version(); // see WriteOperation::is_fault_of_node
         reply.context = time;
         sink.reply(reply);
     }
@@ -81,7 +85,7 @@ public:
     // Counts writes that arrived after a newer version was already stored.
     std::uint64_t superseded_writes() const noexcept { return superseded_writes_.load(); }
     std::uint64_t corruption_errors() const noexcept { return corruption_errors_.load(); }
-    // Counts writes that this replica is missing because it failed to store them.
+    // Counts writes that this replica is missing because it failed to store them or a member table.
     std::uint64_t failed_writes() const noexcept { return failed_writes_.load(); }
 
 private:
@@ -132,7 +136,7 @@ private:
 
     // A corrupt cell produces an error and is never sent. With `sync`, the cell is made durable before it is sent.
     [[gnu::always_inline]] Result<void> read(const Message& request, Message& reply, ReplySink& sink) {
-        if (lacks_data(request)) [[unlikely]]
+        if (cannot_read(request)) [[unlikely]]
             return still_receiving_error();
         bool replied = false;
         Result<void> synced;
@@ -148,9 +152,13 @@ private:
         return synced;
     }
 
-    // Until this node has received a shard, it accepts writes to it but serves no reads.
+    // Until this node has received a shard, it accepts writes to it but creates no cells and confirms no tombstones.
     [[gnu::always_inline]] bool lacks_data(const Message& request) const noexcept {
         return members_.lacks(request.shard) && request.hinted_for == no_node;
+    }
+    // For reads, the data of the shard's source is enough.
+    [[gnu::always_inline]] bool cannot_read(const Message& request) const {
+        return lacks_data(request) && !members_.has_copied_source(request.shard);
     }
     [[gnu::noinline]] static Result<void> still_receiving_error() {
         return failure(Errc::unavailable, "serve", "this node is still receiving the shard");
@@ -236,7 +244,7 @@ private:
     }
 
     Result<void> page(const Message& request, Message& reply, ReplySink& sink) {
-        if (lacks_data(request)) [[unlikely]]
+        if (cannot_read(request)) [[unlikely]]
             return still_receiving_error();
         std::string cells;
         KVILT_TRY_ASSIGN(

@@ -33,6 +33,7 @@ struct NodeRecord {
     std::uint64_t settled_corruptions = 0;   // corruption errors before the last scrub
     std::optional<Error> damage{};           // found outside a request, and not yet repaired or disproved by a scrub
     std::uint64_t doubts_after_repair = 0;   // `doubts`, if the node has missed writes only while it was being repaired
+    std::uint64_t doubted_moves = 0;         // version of the moves in which it has taken on its sources' doubts
     std::uint64_t next_attempt_us = 0;       // earliest time of the next attempt to heal the node
     std::uint64_t attempts = 0;              // failed attempts since the last success
     std::optional<Error> why_not_mended{};   // error of the latest failed attempt

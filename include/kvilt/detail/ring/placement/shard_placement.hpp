@@ -62,6 +62,8 @@ public:
         const ShardMove* const move = table_.move_of(shard);
         return move != nullptr && move->to == node;
     }
+    // Returns the shard's move in progress, or null.
+    const ShardMove* move_of(ShardId shard) const noexcept { return table_.move_of(shard); }
 
     // Counts the shard's replicas that are neither dead nor still receiving it. They are not necessarily up.
     std::size_t complete_replicas(ShardId shard) const noexcept {

@@ -150,11 +150,16 @@ private:
                 .key = request_.key};
     }
 
-    // A node whose storage has failed is not chosen again as the updater or as a fallback node.
+    // Returns whether the refusal concerns only the node that sent it: its storage has failed, or it has missed the
+    // latest member table.
+    bool is_fault_of_node(const Message& message) const noexcept {
+        return is_storage_failure(*message.error) || message.placement_version < placement_version_;
+    }
+    // Such a node is not chosen again as the updater or as a fallback node.
     [[gnu::noinline]] void note_refusal(const Message& message) {
         if (!refusal_) refusal_reason_ = message.payload;
         if (!refusal_) refusal_ = message.error;
-        if (is_storage_failure(*message.error)) failed_.push_back(message.from);
+        if (is_fault_of_node(message)) failed_.push_back(message.from);
     }
     bool has_failed(NodeId node) const noexcept {
         return !failed_.empty() && std::find(failed_.begin(), failed_.end(), node) != failed_.end();
@@ -223,7 +228,7 @@ private:
     [[gnu::noinline]] void take_dry_run(const Message& message) {
         if (phase_ != Phase::dry_run || done() || has_failed(message.from)) return;
         if (!message.error) return send_update(message.from, false);
-        if (!is_storage_failure(*message.error)) return;
+        if (!is_fault_of_node(message)) return;
         note_refusal(message);
         if (choose_updater(false) == no_node) send_update(no_node, false);
     }
@@ -288,7 +293,7 @@ private:
             sent_ = false;
             return begin_update();
         }
-        if (message.error && is_storage_failure(*message.error)) {
+        if (message.error && is_fault_of_node(message)) {
             note_refusal(message);
             sent_ = false;
             return begin_update();

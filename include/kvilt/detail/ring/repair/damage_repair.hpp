@@ -313,13 +313,15 @@ private:
 
     // Checks invariant 3. A write that only this node has acknowledged cannot be recovered.
     bool is_restored(ShardId shard, const ReplicaStore<P>& store, bool accepts_stale) {
-        Sources peers = peers_of(shard);
-        std::erase_if(peers, [&](const ReplicaSource* peer) {
-            return !copied_.contains({peer->node.number, shard}) || !contributes(*peer, shard);
-        });
+        Sources peers;
+        for (const ReplicaSource& source : sources_)
+            if (source.node != node_ && copied_.contains({source.node.number, shard}) && contributes(source, shard))
+                peers.push_back(&source);
         // With W = 1, the node's intact but ignored records may be the only copies of acknowledged writes.
         const bool needs_settled = ignored_ == node_ && cluster_.opener().ring_identity().written() < 2;
-        const auto is_enough = [&](const Sources& intact) {
+        const auto is_enough = [&](const Sources& intact_nodes) {
+            const Sources intact = replicas_among(intact_nodes, shard);
+            if (intact.empty()) return false;
             return Ring::has_leader || accepts_stale ||
                    (!needs_settled && intact.size() + 1 >= placement_.replicas(shard).size()) ||
                    std::any_of(intact.begin(), intact.end(),
@@ -328,6 +330,24 @@ private:
         for (const Range& range : lost_ranges(shard, store))
             if (!is_covered(range, peers, is_enough)) return false;
         return true;
+    }
+
+    // While a shard moves, its source has the older writes and its receiver the newer ones. Only together do they make
+    // one replica, which the less certain of the two represents.
+    Sources replicas_among(Sources nodes, ShardId shard) const {
+        const ShardMove* const move = placement_.move_of(shard);
+        if (move == nullptr) return nodes;
+        const auto take = [&](NodeId node) -> const ReplicaSource* {
+            const auto at = std::find_if(nodes.begin(), nodes.end(), [&](auto* one) { return one->node == node; });
+            if (at == nodes.end()) return nullptr;
+            const ReplicaSource* const found = *at;
+            nodes.erase(at);
+            return found;
+        };
+        const ReplicaSource* const source = take(move->from);
+        const ReplicaSource* const receiver = take(move->to);
+        if (source != nullptr && receiver != nullptr) nodes.push_back(source->is_settled ? receiver : source);
+        return nodes;
     }
 
     Result<void> no_copy(ShardId shard) const {

@@ -281,12 +281,7 @@ private:
     // With leaders, cancels the pending moves that involve the node. The node and a move's receiver each need a
     // majority of the other replicas to copy from, so they would wait for each other forever.
     Result<void> undo_moves_of(NodeId node) {
-        if constexpr (Ring::has_leader && Ring::has_member_table) {
-            const auto& placement = cluster_.placement();
-            if (!placement.is_moving()) return {};
-            const NodeSpec spec = placement.members().members[node.number].spec;
-            KVILT_TRY(cluster_.members().change_members({MemberChange::Kind::replace, node, spec}, 0, lost_));
-        }
+        if constexpr (Ring::has_leader && Ring::has_member_table) return cluster_.members().undo_moves_of(node, lost_);
         return {};
     }
 

@@ -164,6 +164,10 @@ public:
         cluster_.nodes().monitor().count(Repaired::bytes, operation.bytes());
         return result;
     }
+    Result<void> catch_up_follower(NodeId node) const {
+        RepairWork work;
+        return repair_followers(node, work, /*only_node=*/true);
+    }
 
     // Removes tombstones and prunes vector clocks that are identical on all replicas, and returns the number of keys
     // affected. Adds its network traffic to `bytes`. Errc::unavailable: a node is down or has undelivered hints.
