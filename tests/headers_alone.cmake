@@ -1,72 +1,8 @@
-# The `headers_alone` target checks that each header compiles on its own without warnings. One compiler is enough for
-# this.
+# The `headers_alone` target checks that each header compiles on its own without warnings. It needs clang.
 #
-# Most of the time would be spent on commonly included headers. A header that is included anyway, directly or
-# indirectly, can be precompiled without hiding a missing include. The sets below are precompiled.
-set(common algorithm string vector)
-set(more ${common} expected functional memory)
-set(tables ${more} kvilt/table/concept.hpp)
-set(engine ${tables} kvilt/detail/engine/engine.hpp)
-
-# kvilt_headers_ahead(<header> <variable>): finds the members of the `engine` set that <header> includes transitively.
-function(kvilt_headers_ahead header variable)
-    get_property(seen GLOBAL PROPERTY kvilt_seen_${header})
-    if(NOT seen)
-        set(found)
-        file(STRINGS ${CMAKE_SOURCE_DIR}/include/${header} lines REGEX "^#include <")
-        list(TRANSFORM lines REPLACE "^#include <(.*)>.*$" "\\1")
-        foreach(name IN LISTS lines)
-            if(name MATCHES "^kvilt/.*[.]hpp$")
-                kvilt_headers_ahead(${name} through)
-                list(APPEND found ${through})
-            endif()
-            if(name IN_LIST engine)
-                list(APPEND found ${name})
-            endif()
-        endforeach()
-        list(REMOVE_DUPLICATES found)
-        set_property(GLOBAL PROPERTY kvilt_seen_${header} TRUE)
-        set_property(GLOBAL PROPERTY kvilt_found_${header} "${found}")
-    endif()
-    get_property(found GLOBAL PROPERTY kvilt_found_${header})
-    set(${variable} "${found}" PARENT_SCOPE)
-endfunction()
-
-# A header needs no separate check if it is the first include of a test. The same applies if it is the first include of
-# another header, provided that the other header does not use a larger precompiled set.
-set(included_first)
-foreach(unit IN LISTS test_units)
-    file(STRINGS ${unit} includes REGEX "^#include ")
-    if(includes MATCHES "^#include <(kvilt/[^>]*)>")
-        list(APPEND included_first ${CMAKE_MATCH_1})
-    endif()
-endforeach()
-set(names)
-foreach(header IN LISTS headers)
-    cmake_path(RELATIVE_PATH header BASE_DIRECTORY ${CMAKE_SOURCE_DIR}/include OUTPUT_VARIABLE name)
-    if(name MATCHES "[.]hpp$")
-        list(APPEND names ${name})
-        kvilt_headers_ahead(${name} found)
-        set(ahead_${name} none)
-        foreach(set common more tables engine)
-            set(missing ${${set}})
-            list(REMOVE_ITEM missing ${found})
-            if(NOT missing)
-                set(ahead_${name} ${set})
-            endif()
-        endforeach()
-    endif()
-endforeach()
-foreach(name IN LISTS names)
-    file(STRINGS ${CMAKE_SOURCE_DIR}/include/${name} includes REGEX "^#include ")
-    list(FILTER includes EXCLUDE REGEX "_macros[.]def")
-    if(includes MATCHES "^#include <(kvilt/[^>]*)>")
-        if(ahead_${CMAKE_MATCH_1} STREQUAL ahead_${name})
-            list(APPEND included_first ${CMAKE_MATCH_1})
-        endif()
-    endif()
-endforeach()
-
+# Compiling the headers one by one would parse most of the library hundreds of times. Instead, each header becomes a
+# submodule of one clang module. With local submodule visibility, a header sees only what it includes, although all of
+# them are parsed once, in a single run. That is equivalent as long as includes form no cycle, which `tidy` checks.
 set(missing ${kvilt_components})
 foreach(component IN LISTS kvilt_components)
     if(TARGET kvilt::${component})
@@ -74,20 +10,45 @@ foreach(component IN LISTS kvilt_components)
     endif()
 endforeach()
 list(JOIN missing "|" missing)
-foreach(name IN LISTS names)
-    if(NOT name IN_LIST included_first AND NOT (missing AND name MATCHES "[/_](${missing})[/.]"))
-        set(unit ${CMAKE_CURRENT_BINARY_DIR}/alone/${name}.cpp)
-        file(CONFIGURE OUTPUT ${unit} CONTENT "#include <${name}>\n")
-        list(APPEND alone_${ahead_${name}} ${unit})
-    endif()
-endforeach()
 
-add_custom_target(headers_alone) # built by .ci/run
-foreach(set none common more tables engine)
-    add_library(headers_alone_${set} OBJECT EXCLUDE_FROM_ALL ${alone_${set}})
-    target_link_libraries(headers_alone_${set} PRIVATE kvilt::kvilt kvilt_warnings)
-    target_compile_options(headers_alone_${set} PRIVATE -O0 -g0)
-    list(TRANSFORM ${set} REPLACE "(.+)" "<\\1>" OUTPUT_VARIABLE ahead)
-    target_precompile_headers(headers_alone_${set} PRIVATE ${ahead})
-    add_dependencies(headers_alone headers_alone_${set})
+set(usable_headers ${headers})
+list(FILTER usable_headers INCLUDE REGEX "[.]hpp$")
+if(missing)
+    list(FILTER usable_headers EXCLUDE REGEX "/include/kvilt(/.*)?[/_](${missing})[/.]")
+endif()
+
+if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+    return()
+endif()
+
+# kvilt_check_alone(<variable> <name> <headers>...): sets <variable> to the command that checks the headers.
+function(kvilt_check_alone variable name)
+    set(submodules)
+    foreach(header IN LISTS ARGN)
+        string(MAKE_C_IDENTIFIER ${header} submodule)
+        string(APPEND submodules "    module ${submodule} { header \"${header}\" export * }\n")
+    endforeach()
+    set(map ${CMAKE_CURRENT_BINARY_DIR}/alone/${name}.modulemap)
+    file(CONFIGURE OUTPUT ${map} CONTENT "module ${name} {\n${submodules}}\n" @ONLY)
+    # The warning that is turned off concerns the anonymous enums of C headers, which several submodules include.
+    set(${variable} ${CMAKE_CXX_COMPILER} -std=c++23 -I${CMAKE_SOURCE_DIR}/include -DKVILT_ENABLE_ASSERTS
+        "$<TARGET_PROPERTY:kvilt_warnings,INTERFACE_COMPILE_OPTIONS>" -Wno-modules-ambiguous-internal-linkage
+        -fmodules -fno-implicit-modules -fno-implicit-module-maps -fmodule-name=${name}
+        -Xclang -fmodules-local-submodule-visibility -Xclang -emit-module -x c++ -c ${map} -o ${map}.pcm
+        PARENT_SCOPE)
+endfunction()
+
+kvilt_check_alone(check kvilt ${usable_headers})
+add_custom_target(headers_alone COMMAND ${check} COMMAND_EXPAND_LISTS VERBATIM) # built by .ci/run
+
+# The check itself is tested on headers that would compile after the first one, but not alone.
+set(planted ${CMAKE_CURRENT_BINARY_DIR}/alone)
+file(CONFIGURE OUTPUT ${planted}/first.hpp CONTENT "#include <kvilt/core/result.hpp>\n#include <vector>\n")
+file(CONFIGURE OUTPUT ${planted}/lacks_kvilt.hpp CONTENT "kvilt::Error planted();\n")
+file(CONFIGURE OUTPUT ${planted}/lacks_std.hpp CONTENT "#include <cstddef>\nstd::vector<int> planted();\n")
+foreach(name lacks_kvilt lacks_std)
+    kvilt_check_alone(check ${name} ${planted}/first.hpp ${planted}/${name}.hpp)
+    add_test(NAME headers_alone_finds_${name} COMMAND ${check} COMMAND_EXPAND_LISTS)
+    set_tests_properties(headers_alone_finds_${name} PROPERTIES LABELS house
+        PASS_REGULAR_EXPRESSION "${name}.hpp:[0-9:]+ error: ")
 endforeach()

@@ -9,12 +9,8 @@ if(NOT KVILT_CLANG_TIDY)
     return()
 endif()
 
-# `names` and `missing` come from headers_alone.cmake: all headers, and the components that are not installed.
-set(includes ${names})
-if(missing)
-    list(FILTER includes EXCLUDE REGEX "[/_](${missing})[/.]")
-endif()
-list(TRANSFORM includes REPLACE "(.+)" "#include <\\1>\n")
+set(includes ${usable_headers}) # from headers_alone.cmake
+list(TRANSFORM includes REPLACE "^.*/include/(kvilt/.+)$" "#include <\\1>\n")
 list(JOIN includes "" includes)
 set(unit ${CMAKE_CURRENT_BINARY_DIR}/lint/all_headers.cpp)
 file(CONFIGURE OUTPUT ${unit} CONTENT "${includes}" @ONLY)
@@ -23,7 +19,10 @@ file(GLOB quick CONFIGURE_DEPENDS quick/*_test.cpp)
 set(tidy ${KVILT_CLANG_TIDY} --quiet --config-file=${CMAKE_SOURCE_DIR}/.clang-tidy)
 set(flags -std=c++23 -I${CMAKE_SOURCE_DIR}/include)
 add_custom_target(lint
-    COMMAND ${tidy} ${unit} ${quick} ${CMAKE_SOURCE_DIR}/examples/first_program.cpp -- ${flags} VERBATIM)
+    COMMAND ${tidy} ${unit} -- ${flags}
+    # The first command has covered the .ipp files.
+    COMMAND ${tidy} ${quick} ${CMAKE_SOURCE_DIR}/examples/first_program.cpp -- ${flags} -DKVILT_SEPARATE_COMPILATION
+    VERBATIM)
 
 # The configuration itself is tested on planted bugs.
 string(REPEAT "    (void)0;\n" 61 body)

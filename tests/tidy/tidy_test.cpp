@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "guest.hpp"
+#include "include_cycles.hpp"
 #include "lifetimes.hpp"
 #include "separate_compilation.hpp"
 #include "tidy.hpp"
@@ -124,6 +125,17 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(including("detail/ring/cluster.hpp", "detail/engine/engine.hpp") == 0);
         CHECK(including("collections/map.hpp", "front/snapshot.hpp") == 0);
         CHECK(including("front/snapshot.hpp", "collections/map.hpp") == 1);
+    }
+
+    TEST_CASE("an include cycle is flagged even if it runs through an .ipp file") {
+        tidy::IncludeGraph graph;
+        graph.add("a.hpp", "#include <b.hpp>\n#include <c.hpp>\n");
+        graph.add("b.hpp", "#include <c.hpp>\n");
+        graph.add("c.hpp", "#include <c.ipp>\n");
+        graph.add("c.ipp", "#include <c.hpp>\n");
+        CHECK(graph.cycle() == "");
+        graph.add("c.ipp", "#include <b.hpp>\n");
+        CHECK(graph.cycle() == "b.hpp includes c.hpp includes b.hpp");
     }
 
     TEST_CASE("a folder and its detail folder form one layer and may not include sibling folders") {
@@ -287,6 +299,13 @@ TEST_SUITE("the repository follows the rules") {
             ++checked;
             return tidy::check_includes(file.below_kvilt(), file.text);
         });
+    }
+
+    TEST_CASE("includes form no cycle") {
+        tidy::IncludeGraph graph;
+        for (const File& file : files())
+            if (file.is_header()) graph.add("kvilt/" + file.below_kvilt(), file.text);
+        CHECK(graph.cycle() == "");
     }
 
     TEST_CASE("no folder has more than 25 headers or test files") {
