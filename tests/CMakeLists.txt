@@ -32,6 +32,9 @@ set(KVILT_LONG_TESTS "^unit_(memtable|testing)$|^compositions_(budget|large|spac
 target_compile_options(kvilt_test_main PRIVATE ${KVILT_LONG_TEST_OPTIONS})
 target_compile_options(kvilt_compiled PRIVATE ${KVILT_LONG_TEST_OPTIONS}) # simulations spend most of their time here
 
+# The sanitizer presets use this to select the tests in which sanitizers can find more than assertions do.
+set(KVILT_ONLY_TESTS "" CACHE STRING "Compile only the test files whose path under tests/ matches this regex")
+
 include(together.cmake)
 
 # Each translation unit recompiles the standard templates and the common stores, which takes about 25 s with g++. To
@@ -46,6 +49,11 @@ set(joined
     "unit_parts=^unit_(bench|codec|compose|conflict|core|env|log|partition|table|tool)$"
     "compositions=^(compositions|simulation)_"
     "remote=^remote_")
+if(KVILT_ONLY_TESTS) # a selection has few files for each executable, so more of them fit into one unit
+    list(INSERT joined 2
+        "unit_ring=^unit_(ring|documented_rings)$"
+        "unit_store=^unit_(store|collections|golden)$|^compositions_")
+endif()
 
 # The quick suite uses the header-only library. All other tests use kvilt::compiled.
 set(quick_names "^quick_|^unit_(collections|golden)$")
@@ -119,9 +127,6 @@ endfunction()
 
 # The tests that run library code, as opposed to checking its source. The sanitizer presets build only this target.
 add_custom_target(behaviour_tests)
-
-# The sanitizer presets use this to select the tests in which sanitizers can find more than assertions do.
-set(KVILT_ONLY_TESTS "" CACHE STRING "Compile only the test files whose path under tests/ matches this regex")
 
 # kvilt_test_files(<variable> <glob>): the test files to compile, including those in subfolders. They are sorted by file
 # name, so moving a file to another folder does not change the files that it is compiled with.
@@ -297,6 +302,7 @@ if(KVILT_SECOND_COMPILER AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 option(KVILT_REFUSALS_IN_TURNS "Run each compile-failure test with one compiler only (g++ gets every 16th)" OFF)
 set(refusals_dir ${CMAKE_CURRENT_BINARY_DIR}/refusals)
+set(refusal_options -DKVILT_SEPARATE_COMPILATION) # the .ipp files take most of the time, and see no user types
 function(kvilt_refusal name compiler source)
     cmake_path(GET compiler FILENAME compiler_name)
     set(headers ${refusals_dir}/${compiler_name}/headers.hpp)
@@ -305,7 +311,7 @@ function(kvilt_refusal name compiler source)
     endif()
     add_test(NAME refusal_${name}_${compiler_name}
         COMMAND ${CMAKE_COMMAND} -D COMPILER=${compiler} -D SOURCE=${source} -D INCLUDE=${CMAKE_SOURCE_DIR}/include
-            -D HEADERS=${headers} -P ${CMAKE_CURRENT_SOURCE_DIR}/refusals/check.cmake)
+            -D OPTIONS=${refusal_options} -D HEADERS=${headers} -P ${CMAKE_CURRENT_SOURCE_DIR}/refusals/check.cmake)
     set_tests_properties(refusal_${name}_${compiler_name} PROPERTIES LABELS refusal TIMEOUT 120
         FIXTURES_REQUIRED refusal_headers_${compiler_name})
 endfunction()
@@ -324,9 +330,9 @@ foreach(compiler IN LISTS compilers)
     cmake_path(GET compiler FILENAME compiler_name)
     set(header ${refusals_dir}/${compiler_name}/headers.hpp)
     file(CONFIGURE OUTPUT ${header} CONTENT "#pragma once\n${includes}\n")
-    set(options)
+    set(options ${refusal_options})
     if(compiler_name MATCHES "clang") # saves each test a second of instantiating the headers' templates
-        set(options -fpch-instantiate-templates)
+        list(APPEND options -fpch-instantiate-templates)
     endif()
     add_test(NAME refusal_headers_${compiler_name}
         COMMAND ${compiler} -std=c++23 ${options} -I${CMAKE_SOURCE_DIR}/include -x c++-header ${header}

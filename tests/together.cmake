@@ -3,8 +3,7 @@
 option(KVILT_TESTS_TOGETHER "Compile the tests as unity builds, which speeds up a full build" OFF)
 
 # Larger units build faster but need more memory. One unit of fifteen files takes half as long as three units of five,
-# but the largest unit needs about 8 GB with g++, and two units are compiled at once. With sanitizers, one large unit
-# was no faster than two half-sized ones.
+# but the largest unit needs about 8 GB with g++, and two units are compiled at once.
 set(KVILT_FILES_PER_UNIT "" CACHE STRING "Maximum test files per unity build (default: based on the machine's RAM)")
 
 # kvilt_files_at_most(<variable>): sets <variable> to the maximum number of files per unit.
@@ -12,7 +11,7 @@ function(kvilt_files_at_most variable)
     cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
     if(KVILT_FILES_PER_UNIT)
         set(${variable} ${KVILT_FILES_PER_UNIT} PARENT_SCOPE)
-    elseif(memory_mib LESS 16000 OR CMAKE_CXX_FLAGS MATCHES "-fsanitize")
+    elseif(memory_mib LESS 16000)
         set(${variable} 6 PARENT_SCOPE)
     elseif(memory_mib LESS 22000)
         set(${variable} 13 PARENT_SCOPE)
