@@ -91,8 +91,8 @@ inline constexpr std::pair<Text, Text> confined_functions[] = {
     {"detail/env/posix_lock.ipp", "pthread_atfork"},
     {"detail/env/posix_mapping.ipp", "mincore"},
     {"detail/remote/etcd/rpc.hpp", "pthread_atfork"},
-    {"env/thread_executor.hpp", "pthread_detach pthread_equal pthread_join pthread_self"},
-    {"env/thread_executor.ipp", "pthread_create pthread_sigmask"},
+    {"detail/env/thread.hpp", "pthread_detach pthread_equal pthread_join pthread_self"},
+    {"detail/env/thread.ipp", "pthread_create pthread_sigmask"},
 };
 
 // Checks calls of the form `::name(`, and that every thread is started by a function that reports failure.

@@ -312,6 +312,13 @@ public:
     /// A store uses the estimate to size its files, to reclaim space in time, and to resume after the disk was full.
     /// It confirms a low estimate with File::reserve(), so an estimate that is too low rejects no writes.
     virtual std::uint64_t free_bytes([[maybe_unused]] const std::string& directory) const { return ~std::uint64_t{0}; }
+
+    /// Returns the bytes of memory that the process and the cache of its files may use together. The default returns
+    /// the largest value of the type, which means that the limit is unknown.
+    ///
+    /// The system's file system reports the limit of the container, or else the memory of the machine. An LSM store
+    /// asks when it is opened, and shrinks its default memtable and block cache to fit.
+    virtual std::uint64_t memory_limit_bytes() const { return ~std::uint64_t{0}; }
 };
 
 /// Returns whether `path` is `directory` itself or a path inside it. The paths are compared as strings, without

@@ -46,7 +46,7 @@ KVILT_DECL void ManualExecutor::State::run(Job& job, std::unique_lock<std::mutex
     job.due_us = to_us(clock.monotonic_time()) + job.interval_us;
     lock.unlock();
     KVILT_TRY_BLOCK { job.task(); }
-    KVILT_CATCH(...) { // ignored, as in ThreadWorker
+    KVILT_CATCH(...) { // ignored, as in ThreadExecutor
     }
     lock.lock();
     job.running = false;

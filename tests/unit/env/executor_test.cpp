@@ -6,7 +6,10 @@
 #include <doctest/doctest.h>
 
 #include <atomic>
+#include <filesystem>
 #include <stdexcept>
+#include <thread>
+#include <vector>
 
 using namespace kvilt;
 namespace {
@@ -124,6 +127,68 @@ TEST_CASE("signals do not reach a worker's thread") {
     sigset_t mine;
     ::pthread_sigmask(SIG_SETMASK, nullptr, &mine);
     CHECK(::sigismember(&mine, SIGINT) == 0);
+}
+
+TEST_CASE("idle workers share a few threads and hung ones delay no other") {
+    const auto threads = [] { return std::distance(std::filesystem::directory_iterator("/proc/self/task"), {}); };
+    ThreadExecutor executor;
+    std::atomic<int> hanging{0}, runs{0};
+    std::atomic<bool> go{false};
+    std::vector<std::unique_ptr<Worker>> workers;
+    workers.push_back(executor.start([&] { ++runs; }));
+    const auto threads_before = threads(); // a sanitizer starts its own thread with the first one
+    for (int n = 0; n < 200; ++n)
+        workers.push_back(executor.start([&] {
+            ++hanging;
+            go.wait(false);
+            --hanging;
+        }));
+    CHECK(threads() <= threads_before);
+
+    for (std::size_t n = 1; n <= 40; ++n) workers[n]->wake();
+    CHECK(eventually([&] { return hanging == 40; }));
+    workers[0]->wake();
+    CHECK(eventually([&] { return runs == 1; }));
+    workers[0]->tick_every(std::chrono::milliseconds(1));
+    CHECK(eventually([&] { return runs > 3; }));
+
+    go = true;
+    go.notify_all();
+    CHECK(eventually([&] { return hanging == 0 && threads() <= threads_before + 8; }));
+    workers.clear();
+    CHECK(eventually([&] { return threads() < threads_before; }));
+}
+
+TEST_CASE("a tick is on time although another worker's next tick is far away or its task hangs") {
+    ThreadExecutor executor;
+    std::atomic<int> runs{0};
+    std::atomic<bool> go{false};
+    const auto rare = executor.start([] {});
+    const auto hung = executor.start([&] { go.wait(false); });
+    const auto frequent = executor.start([&] { ++runs; });
+    rare->tick_every(std::chrono::hours(1));
+    hung->tick_every(std::chrono::milliseconds(2));
+    frequent->tick_every(std::chrono::milliseconds(1));
+    CHECK(eventually([&] { return runs > 20; }));
+    go = true;
+    go.notify_all();
+}
+
+TEST_CASE("workers may be created and woken and destroyed on many threads") {
+    ThreadExecutor executor;
+    std::atomic<int> lost{0};
+    std::vector<std::jthread> users;
+    for (int user = 0; user < 4; ++user)
+        users.emplace_back([&] {
+            for (int round = 0; round < 100; ++round) {
+                std::atomic<bool> ran{false};
+                const auto worker = executor.start([&] { ran = true; });
+                round % 2 == 0 ? worker->wake() : worker->tick_every(std::chrono::microseconds(10));
+                if (round % 3 == 0 && !eventually([&] { return ran.load(); })) ++lost;
+            }
+        });
+    users.clear();
+    CHECK(lost == 0);
 }
 
 TEST_CASE("a manual executor runs tasks when and in the order that the test chooses") {

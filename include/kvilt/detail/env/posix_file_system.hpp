@@ -45,6 +45,7 @@ public:
     KVILT_DECL std::optional<FileStatus> status(const std::string& path) const override;
     KVILT_DECL void set_permissions(const std::string& path, const FileStatus& wanted) override;
     KVILT_DECL std::uint64_t free_bytes(const std::string& directory) const override;
+    KVILT_DECL std::uint64_t memory_limit_bytes() const override;
 
 private:
     struct DirectoryStream {

@@ -1,6 +1,7 @@
 // Definitions for posix_file_system.hpp.
 #pragma once
 
+#include <kvilt/detail/env/memory_limit.hpp>
 #include <kvilt/detail/env/posix_file_system.hpp>
 #include <kvilt/detail/env/posix_permissions.hpp>
 
@@ -137,6 +138,15 @@ KVILT_DECL std::uint64_t PosixFileSystem::free_bytes(const std::string& director
     if (!opened || ::fstatvfs(opened.number(), &status) == -1 || status.f_blocks == 0)
         return FileSystem::free_bytes(directory);
     return std::uint64_t{status.f_bavail} * status.f_frsize;
+}
+
+KVILT_DECL std::uint64_t PosixFileSystem::memory_limit_bytes() const {
+    return find_memory_limit([this](const std::string& path) {
+        char text[4096];
+        const detail::FileDescriptor file = open_at(path, O_RDONLY | O_NONBLOCK);
+        const ssize_t bytes = file ? ::pread(file.number(), text, sizeof text, 0) : 0;
+        return std::string(text, bytes > 0 ? static_cast<std::size_t>(bytes) : 0);
+    });
 }
 
 KVILT_DECL PosixFileSystem::DirectoryStream::~DirectoryStream() {

@@ -76,6 +76,7 @@ public:
         if (!is_within(directory, disk_->directory())) return files_->free_bytes(directory);
         return disk_->query(~std::uint64_t{0}, [files = files_, directory] { return files->free_bytes(directory); });
     }
+    std::uint64_t memory_limit_bytes() const override { return files_->memory_limit_bytes(); } // touches no disk
 
 private:
     class Lock final : public DirectoryLock {
