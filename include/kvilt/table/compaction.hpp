@@ -175,6 +175,11 @@ private:
     // Otherwise the output forms a new run, or joins the level's newest run if the two do not overlap.
     KVILT_DECL void add_target(CompactionPlan& plan) const;
 
+    // Whether a plan for level 0 would rewrite far more data than that level holds, as it would after the small flushes
+    // of short-lived processes. The level's runs are then merged only with each other, as in RocksDB's intra-L0
+    // compaction.
+    KVILT_DECL bool is_lopsided(const CompactionPlan& plan) const noexcept;
+
     KVILT_DECL std::vector<std::size_t> overlapping_files(const CompactionPlan& plan, const RunBounds& run) const;
 
     // Returns the file with the least overlap in the next level relative to its own size, favoring files with many

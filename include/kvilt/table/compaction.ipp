@@ -192,7 +192,17 @@ KVILT_DECL CompactionPlan CompactionPicker::compaction_of(std::uint32_t level) c
         for (std::size_t run = current.newest; run < current.newest + current.runs; ++run) add_all(plan, runs_[run]);
     }
     add_target(plan);
+    if (level == 0 && current.runs > limits_.runs_max(0, last()) && is_lopsided(plan)) {
+        plan = {};
+        for (std::size_t run = 0; run < current.runs; ++run) add_all(plan, runs_[run]);
+    }
     return plan;
+}
+
+KVILT_DECL bool CompactionPicker::is_lopsided(const CompactionPlan& plan) const noexcept {
+    std::uint64_t bytes = 0;
+    for (const std::size_t input : plan.inputs) bytes += files_[input].bytes;
+    return bytes / 16 > std::max<std::uint64_t>(levels_[0].bytes, 512_KiB);
 }
 
 KVILT_DECL void CompactionPicker::add_target(CompactionPlan& plan) const {

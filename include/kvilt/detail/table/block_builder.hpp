@@ -89,14 +89,22 @@ private:
     // key. Extending the group needs half as much.
     static constexpr std::size_t shared_bytes_min = 24;
     static constexpr std::size_t shared_fraction_min = 5;
-    // Rows of maps and tables must share this much more. Their collection's prefix alone would otherwise put rows with
-    // short keys, such as integers, into groups.
+    // Other rows of collections must share this much more. Their collection's prefix alone would otherwise put rows
+    // with short keys, such as integers, into groups.
     static constexpr std::size_t row_prefix_bytes = 20;
     static constexpr std::size_t group_entries_min = 4;
     static constexpr std::size_t group_entries_max = 16;
 
-    bool is_group_full() const noexcept {
+    // The keys of a table's rows and index entries have at least this much in common, and each row has several such
+    // keys. They are grouped unless their values are large, and a group ends once it has `table_group_bytes`.
+    static constexpr std::size_t table_prefix_bytes = 18;
+    static constexpr std::size_t table_entry_bytes_max = 128;
+    static constexpr std::size_t table_group_bytes = group_lines * cache_line_bytes;
+
+    bool is_group_full(bool in_table) const noexcept {
         if (group_entries_ < group_entries_min) return false;
+        if (in_table && group_entries_ < group_entries_max && group_end_ - restarts_.back().at < table_group_bytes)
+            return false;
         return group_entries_ == group_entries_max ||
                group_entries_ * key_bytes_per_entry_ * grouped_keys_ >= grouped_key_bytes_;
     }
@@ -125,11 +133,13 @@ private:
 
 // The body grows by less than fits() allows for, because an entry in a group needs no head and no offset.
 [[gnu::noinline]] inline bool BlockBuilder::try_append_to_group(const Record& record, std::size_t whole_bytes) {
-    if (is_group_full() || record.key.size() > GroupReader::key_bytes_max) return false;
+    const bool in_table = is_row_key(record.key) && record.key.starts_with(table_marker);
+    if (is_group_full(in_table) || record.key.size() > GroupReader::key_bytes_max) return false;
     const std::size_t shared = common_prefix(key_last(), record.key);
     const std::size_t benefit = group_entries_ == 1 ? shared : 2 * shared;
     const std::size_t benefit_min = shared_bytes_min + (is_row_key(record.key) ? row_prefix_bytes : 0);
-    if (benefit < benefit_min || benefit * shared_fraction_min < whole_bytes) return false;
+    const bool is_small_table_entry = in_table && shared >= table_prefix_bytes && whole_bytes <= table_entry_bytes_max;
+    if (!is_small_table_entry && (benefit < benefit_min || benefit * shared_fraction_min < whole_bytes)) return false;
     KVILT_ASSERT(group_entries_ < group_entries_max && group_end_ <= entries_.size());
     Restart& restart = restarts_.back();
     if (group_entries_ == 1) {                                            // turn the previous entry into a group
