@@ -17,6 +17,7 @@
 #include <algorithm>
 #include <bit>
 #include <concepts>
+#include <ctime>
 #include <memory>
 #include <optional>
 #include <string>
@@ -250,6 +251,14 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
     return attempt > optimistic_attempts && std::has_single_bit(attempt);
 }
 
+// A single conflict is retried at once. A second one means that the keys are hot, and threads that keep running into
+// each other then commit less in total than one of them does alone.
+inline void pause_after_conflict(std::size_t attempt) noexcept {
+    if (attempt != 2 && attempt != 3) return;
+    const std::timespec pause{0, attempt == 2 ? 250'000 : 1'000'000};
+    ::nanosleep(&pause, nullptr);
+}
+
 } // namespace detail
 
 /// Runs `function` in a serializable transaction and commits its writes atomically.
@@ -344,6 +353,7 @@ template <class S, class Function>
         KVILT_TRY_ASSIGN(committed, state.commit({.sync = options.sync}));
         if (committed) return outcome;
         if (attempt >= options.attempts_max) return detail::too_many_conflicts(attempt);
+        if (S::template has<Capability::threads_many> && !interleaved) detail::pause_after_conflict(attempt);
     }
 }
 

@@ -105,7 +105,7 @@ public:
         bytes_.clear();
         count_ = 0;
         rejected_key_bytes_ = rejected_value_bytes_ = 0;
-        grows_ = erases_ranges_ = false;
+        grows_ = erases_ranges_ = is_single_use_ = is_used_up_ = false;
     }
     /// @endcond
 
@@ -161,6 +161,17 @@ public:
         return {};
     }
 
+    // Makes room for records of `bytes` in total, and allows the commit to use them up, so that a large batch and its
+    // copy in the log are never both in memory.
+    void reserve_for_one_commit(std::size_t bytes) {
+        if (bytes <= batch_bytes_max) bytes_.reserve(bytes);
+        is_single_use_ = bytes >= 16_MiB;
+    }
+    bool is_single_use() const noexcept { return is_single_use_; }
+    bool is_used_up() const noexcept { return is_used_up_; }
+    // Copies the records of a single-use batch to `to`, and gives their memory back to the system.
+    KVILT_DECL void use_up(char* to) const noexcept;
+
     // Moves all deadlines by `us` microseconds: see detail::clock_shift().
     KVILT_DECL void shift_deadlines(std::int64_t us);
 
@@ -214,6 +225,8 @@ private:
     std::size_t rejected_value_bytes_ = 0;
     bool grows_ = false;
     bool erases_ranges_ = false;
+    bool is_single_use_ = false;
+    mutable bool is_used_up_ = false;
     bool has_row_key_ = false; // put() or erase() was given a key reserved for collections
     bool mixes_stores_ = false;
     const void* maps_of_ = nullptr; // the store whose collections the batch writes to

@@ -3,6 +3,8 @@
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/pages.hpp>
 
 namespace kvilt {
 
@@ -19,6 +21,13 @@ KVILT_DECL void Batch::require(const detail::Fence& fence) {
     for (const auto& known : fences_)
         if (known.get() == &fence) return;
     fences_.push_back(fence.share());
+}
+
+KVILT_DECL void Batch::use_up(char* to) const noexcept {
+    KVILT_ASSERT(is_single_use_ && !is_used_up_);
+    is_used_up_ = true;
+    for (std::size_t at = 0; at < bytes_.size(); at += 4_MiB)
+        detail::discard_pages(bytes_.data() + at, bytes_.copy(to + at, 4_MiB, at));
 }
 
 KVILT_DECL void Batch::shift_deadlines(std::int64_t us) {

@@ -729,15 +729,35 @@ TEST_CASE("a read set does not grow when the same keys are read repeatedly") {
     engine::ReadSet reads;
     reads.add("first");
     for (int n = 0; n < 20'000; ++n) reads.add(std::to_string(n % 10));
-    CHECK(reads.keys().size() < 5'000);
-    reads.sort();
     CHECK(reads.keys().size() == 11);
     CHECK(reads.contains("first"));
 }
 
+TEST_CASE("a large transaction commits the last write to each key") {
+    constexpr int keys = 24'000; // more than 16 MiB, so that the commit uses up its batch
+    const auto value_of = [](int n) {
+        return std::string(n % 100 == 0 ? 5'000U : 800U, static_cast<char>('a' + n % 26));
+    };
+    InMemory store;
+    transact(store, [&](auto& t) {
+        for (int n = 0; n < keys; ++n) t.put(key(n), t.get(key(n)).value().value_or(value_of(n)));
+        for (int n = 0; n < keys; n += 7) t.put(key(n), value_of(n + 1));
+        for (int n = 0; n < keys; n += 11) t.erase(key(n));
+    }).value();
+    int wrong = 0;
+    for (int n = 0; n < keys; ++n)
+        wrong += store.get(key(n)).value().value_or("") != (n % 11 == 0 ? "" : value_of(n + (n % 7 == 0)));
+    CHECK(wrong == 0);
+}
+
 TEST_CASE("a write set keeps only the versions that an open scan sees") {
     kvilt::detail::WriteSet writes;
-    const auto versions = [&] { return std::ranges::distance(writes.writes().begin()->second); };
+    const auto versions = [&] {
+        int count = 0;
+        for (const LogRecord* write = writes.find("key", writes.last()); write != nullptr; write = write->older())
+            ++count;
+        return count;
+    };
     writes.write("key", "first");
     const kvilt::detail::WriteSet::Reader outer(writes);
     std::optional<kvilt::detail::WriteSet::Reader> previous;
@@ -747,7 +767,7 @@ TEST_CASE("a write set keeps only the versions that an open scan sees") {
         previous = inner; // scans that overlap
     }
     CHECK(versions() == 4);
-    CHECK(writes.find("key", outer.at())->value == "first");
+    CHECK(writes.find("key", outer.at())->value() == "first");
     previous.reset();
     writes.write("key", "last");
     CHECK(versions() == 2);

@@ -79,4 +79,13 @@ private:
     std::size_t bytes_ = 0;
 };
 
+// Lets the system reclaim the whole pages within a part of a heap block, whose contents are unspecified afterwards.
+inline void discard_pages(const char* data, std::size_t bytes) noexcept {
+    constexpr std::uintptr_t page_bytes_max = 64_KiB;
+    const auto address = reinterpret_cast<std::uintptr_t>(data);
+    const std::uintptr_t begin = round_up(address, page_bytes_max);
+    const std::uintptr_t end = (address + bytes) / page_bytes_max * page_bytes_max;
+    if (begin < end) ::madvise(const_cast<char*>(data) + (begin - address), end - begin, MADV_DONTNEED);
+}
+
 } // namespace kvilt::detail

@@ -4,6 +4,7 @@
 
 #include <kvilt/core/stats.hpp>
 #include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/backend/sequence_mode.hpp>
 #include <kvilt/detail/database/any_backend.hpp>
 #include <kvilt/detail/database/erased_capabilities.hpp>
 
@@ -185,20 +186,22 @@ public:
     static constexpr Capabilities provides = erased_transaction_capabilities(Store::provides);
     using PutOptions = typename Store::PutOptions;
 
-    explicit ErasedTransaction(Store& store)
-        : ErasedOperations(*store.owner().begin_transaction()), store_(store.identity()) {}
+    explicit ErasedTransaction(Store& store) : ErasedOperations(*store.owner().begin_transaction()), store_(store) {}
     ErasedTransaction(const ErasedTransaction&) = delete;
     ErasedTransaction& operator=(const ErasedTransaction&) = delete;
     ~ErasedTransaction() { delete &any(); }
 
-    const void* store() const noexcept { return store_; }
+    const void* store() const noexcept { return store_.identity(); }
+    Store& outside() const noexcept { return store_; }
+    SequenceMode& sequence_mode() noexcept { return sequence_mode_; }
     void hold_back_writers(std::chrono::steady_clock::duration expected) { transaction().hold_back_writers(expected); }
     Result<bool> try_commit(const WriteOptions& options) { return transaction().try_commit(options); }
 
 private:
     AnyTransaction& transaction() const noexcept { return static_cast<AnyTransaction&>(any()); }
 
-    const void* store_;
+    Store& store_;
+    SequenceMode sequence_mode_ = SequenceMode::undecided;
 };
 
 // The backend of a BasicDatabase<listed...>.

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/backend/sequence_mode.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/txn/transaction_scan.hpp>
 #include <kvilt/detail/txn/write_set.hpp>
@@ -61,9 +62,12 @@ public:
     TransactionBackend& operator=(const TransactionBackend&) = delete;
 
     const void* store() const noexcept { return store_; }
+    // Calls through this backend bypass the transaction.
+    Base& outside() const noexcept { return commit_.backend(); }
+    SequenceMode& sequence_mode() noexcept { return sequence_mode_; }
 
     // Commits the buffered writes and returns true, unless the read set has changed or a fence no longer holds. No
-    // other call may follow if it returns true or an error.
+    // other call may follow.
     Result<bool> try_commit(const WriteOptions& options) {
         return monitor_.reported(commit_writes({.sync = options.sync || syncs_}));
     }
@@ -77,6 +81,7 @@ public:
     Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options, const Fences&... fences) {
         KVILT_TRY(require(fences...));
         if (options.sync) KVILT_TRY(sync_at_commit());
+        KVILT_TRY(check_sizes(key.size(), value.value_or(Bytes()).size()));
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
         writes_.write(key, value, deadline.value_or(no_deadline));
         return {};
@@ -86,6 +91,7 @@ public:
                        const Fences&... fences) {
         KVILT_TRY(require(fences...));
         if (options.sync) KVILT_TRY(sync_at_commit());
+        KVILT_TRY(check_sizes(key.size(), desired.value_or(Bytes()).size()));
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
         Comparison found{condition.value};
         KVILT_TRY(found.read(*this, key));
@@ -136,9 +142,9 @@ public:
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         if (const auto* const own = writes_.find(key, at.snapshot != nullptr ? at.snapshot->at() : writes_.last())) {
-            const DeadlineStamp stamp(expires ? own->deadline : no_deadline);
-            if (own->value) use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = *own->value}});
-            return own->value.has_value();
+            const bool is_present = own->kind() == Kind::put;
+            if (is_present) use(Record{.key = key, .cell = own->cell()});
+            return is_present;
         }
         reads_.add(key);
         return commit_.backend().read(key, {&commit_.snapshot()}, [&](const Record& record) {
@@ -194,7 +200,7 @@ private:
             if (options.sync) KVILT_TRY(commit_.backend().commit(Batch(), Always(), options));
             return true;
         }
-        KVILT_TRY_ASSIGN(batch, writes_.batch());
+        KVILT_TRY_ASSIGN(batch, writes_.take_batch());
         for (const auto& fence : fences_.fences()) batch.require(*fence);
         Result<bool> committed = commit_.commit(batch, reads_, options, read_until_);
         if (!committed && committed.error() == Errc::conflict && !batch.check_fences()) return false;
@@ -265,7 +271,8 @@ private:
     mutable WriteSet writes_{};
     Batch fences_{};                            // holds only fences, never records
     mutable Deadline read_until_ = no_deadline; // the earliest deadline of any value that was read
-    bool syncs_ = false;                        // a write had the `sync` option
+    SequenceMode sequence_mode_ = SequenceMode::undecided;
+    bool syncs_ = false; // a write had the `sync` option
 };
 
 } // namespace kvilt::detail

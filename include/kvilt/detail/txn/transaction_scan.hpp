@@ -41,14 +41,13 @@ public:
         static_assert(detail::Cursor<TransactionScan>);
     }
 
-    Bytes key() const noexcept { return shown_ != nullptr ? Bytes(own_->first) : stored_->key(); }
-    Bytes value() const noexcept { return shown_ != nullptr ? Bytes(*shown_->value) : stored_->value(); }
+    Bytes key() const noexcept { return shown_ != nullptr ? shown_->key() : stored_->key(); }
+    Bytes value() const noexcept { return shown_ != nullptr ? shown_->value() : stored_->value(); }
     Result<void> status() const { return stored_ ? stored_->status() : Result<void>(); }
 
 private:
     friend CursorBase<TransactionScan>;
     using Direction = detail::Direction;
-    using Entry = WriteSet::Writes::value_type;
 
     static constexpr std::size_t run_keys_min = 16; // for fewer keys, stepping is cheaper than a seek
 
@@ -90,9 +89,9 @@ private:
     bool find_entry(bool at_start) {
         shown_ = nullptr;
         Run run{.at_start = at_start};
-        while (own_ != nullptr && !(stored_valid_ && before(stored_->key(), own_->first))) {
-            const WriteSet::Write* const write = own_write();
-            if (stored_valid_ && stored_->key() == own_->first) {
+        while (has_own() && !(stored_valid_ && before(stored_->key(), own_key()))) {
+            const LogRecord* const write = own_write();
+            if (stored_valid_ && stored_->key() == own_key()) {
                 if (write == nullptr) { // no visible write, so use the stored entry
                     step_own();
                     break;
@@ -100,7 +99,7 @@ private:
                 step_stored();
             }
             if (!stored_valid_ && !stored_->status()) return false;
-            if (write != nullptr && write->value) {
+            if (write != nullptr && write->kind() == Kind::put) {
                 shown_ = write;
                 break;
             }
@@ -128,10 +127,10 @@ private:
 
     // If the pass starts inside a known empty range, returns the far end of that range.
     std::optional<std::string> bound_of_empty_start() const {
-        if (own_ == nullptr) return std::nullopt;
+        if (!has_own()) return std::nullopt;
         if (!reverse()) return skip(pass_.from, false);
-        const auto end = skip(own_->first, false);
-        return end && pass_.to && *end >= *pass_.to ? skip(own_->first, true) : std::nullopt;
+        const auto end = skip(own_key(), false);
+        return end && pass_.to && *end >= *pass_.to ? skip(own_key(), true) : std::nullopt;
     }
     std::optional<std::string> skip(Bytes key, bool backward) const {
         return empty_->any() ? empty_->skip(key, {source_.own.at()}, backward) : std::nullopt;
@@ -139,9 +138,9 @@ private:
 
     // Moves past the current write-set key and any empty range around it.
     void pass_own(Run& run) {
-        if (run.keys++ == 0) run.first = own_->first;
-        run.last = own_->first;
-        const auto bound = skip(own_->first, reverse());
+        if (run.keys++ == 0) run.first = own_key();
+        run.last = own_key();
+        const auto bound = skip(own_key(), reverse());
         if (!bound) return step_own();
         seek_own(*bound);
         if (stored_valid_ && (stored_->key() < *bound) != reverse()) { // the stored cursor is inside the empty range
@@ -173,25 +172,27 @@ private:
     // Seeks within the write set. A forward scan moves to the first key at or after `gap`, and a reverse scan moves to
     // the last key before it. If `gap` is std::nullopt, it stands for the position after the last key.
     void seek_own(std::optional<Bytes> gap) {
-        const auto& writes = source_.writes->writes();
-        at_ = gap ? writes.lower_bound(*gap) : writes.end();
+        own_keys_ = &source_.writes->sorted_keys();
+        at_ = gap ? own_keys_->lower_bound(*gap) : own_keys_->end();
         step_own();
     }
 
     void step_own() {
-        const auto& writes = source_.writes->writes();
-        own_ = nullptr;
-        if (at_ == (reverse() ? writes.begin() : writes.end())) return;
-        const auto entry = reverse() ? --at_ : at_++;
-        if (pass_.contains(entry->first)) own_ = &*entry;
+        own_ = KeyIndex::none;
+        if (at_ == (reverse() ? own_keys_->begin() : own_keys_->end())) return;
+        const WriteSet::Number next = *(reverse() ? --at_ : at_++);
+        if (pass_.contains(source_.writes->key(next))) own_ = next;
     }
 
+    bool has_own() const noexcept { return own_ != KeyIndex::none; }
+    Bytes own_key() const noexcept { return source_.writes->key(own_); }
+
     // Returns the version of the current write-set key that this scan sees, or null.
-    const WriteSet::Write* own_write() const {
-        if (place_.rows == KeySpace::user && is_row_key(own_->first)) return nullptr;
+    const LogRecord* own_write() const {
+        if (place_.rows == KeySpace::user && is_row_key(own_key())) return nullptr;
         if constexpr (one_shard)
-            if (source_.backend->shard_index(own_->first) != *place_.shard) return nullptr;
-        return WriteSet::visible(own_->second, source_.own.at());
+            if (source_.backend->shard_index(own_key()) != *place_.shard) return nullptr;
+        return source_.writes->visible(own_, source_.own.at());
     }
 
     Source source_;
@@ -202,10 +203,11 @@ private:
     std::optional<Cursor> stored_{}; // covers range_; opened on the first step
     WriteSet::EmptyRanges* empty_ = nullptr;
     engine::ReadSet::RangeRef read_{}; // the range that the current pass has observed
+    const WriteSet::SortedKeys* own_keys_ = nullptr;
     // The position in the write set: the boundary between own_ and the next entry in scan order.
-    WriteSet::Writes::const_iterator at_{};
-    const Entry* own_ = nullptr;             // the next key of the write set within the pass
-    const WriteSet::Write* shown_ = nullptr; // set while the current entry comes from the write set
+    WriteSet::SortedKeys::const_iterator at_{};
+    WriteSet::Number own_ = KeyIndex::none; // the next key of the write set within the pass
+    const LogRecord* shown_ = nullptr;      // set while the current entry comes from the write set
     bool stored_valid_ = false;
     bool skipped_ = false; // the current step has skipped an empty range
     Direction direction_ = Direction::forward;

@@ -4,6 +4,7 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/key_set.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
@@ -28,11 +29,8 @@ public:
         friend auto operator<=>(const Place&, const Place&) = default;
     };
 
-    // Takes amortized logarithmic time. Memory use depends on the number of distinct keys, not on the number of reads.
-    void add(Bytes key) {
-        if (keys_.size() >= 2 * sorted_ + unsorted_min) sort_keys();
-        keys_.emplace_back(key);
-    }
+    void add(Bytes key) { keys_.insert(key); }
+    void forget_keys() noexcept { const detail::KeySet freed = std::exchange(keys_, {}); }
 
     // A handle to a range in the set, which a scan extends as it advances. sort() invalidates it.
     struct RangeRef {
@@ -50,8 +48,7 @@ public:
     KVILT_DECL void sort();
 
     bool contains(Bytes key) const {
-        KVILT_ASSERT(sorted_ == keys_.size()); // a search of unsorted keys would miss conflicts
-        if (std::binary_search(keys_.begin(), keys_.end(), key)) return true;
+        if (keys_.contains(key)) return true;
         for (const auto& [place, ranges] : ranges_)
             if ((place.rows == KeySpace::all || !is_row_key(key)) && lies_in(ranges, key)) return true;
         return false;
@@ -62,14 +59,10 @@ public:
         return record.kind() != Kind::range_tombstone ? contains(record.key()) : overlaps(record);
     }
 
-    const std::vector<std::string>& keys() const noexcept { return keys_; }
+    const detail::KeySet& keys() const noexcept { return keys_; }
     const std::map<Place, std::vector<Range>>& ranges() const noexcept { return ranges_; }
 
 private:
-    static constexpr std::size_t unsorted_min = 4'096;
-
-    [[gnu::noinline]] KVILT_DECL void sort_keys();
-
     [[gnu::noinline]] KVILT_DECL bool overlaps(const LogRecord& range_tombstone) const;
 
     // Sorts the ranges and merges any that overlap or touch.
@@ -81,8 +74,7 @@ private:
         return after != ranges.begin() && std::prev(after)->before_end(key);
     }
 
-    std::vector<std::string> keys_{};
-    std::size_t sorted_ = 0; // the size of keys_ after the last sort
+    detail::KeySet keys_{};
     std::map<Place, std::vector<Range>> ranges_{};
 };
 

@@ -1,29 +1,19 @@
 // Sorts a read set and tests it against range tombstones.
 #pragma once
 
-#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>
 
 namespace kvilt::engine {
 
 KVILT_DECL void ReadSet::sort() {
-    sort_keys();
     for (auto& [place, ranges] : ranges_) unite(ranges);
 }
 
-// The next two functions have KVILT_DECL only on their declarations, because g++ warns if `inline` follows
-// [[gnu::noinline]].
-void ReadSet::sort_keys() {
-    std::sort(keys_.begin(), keys_.end());
-    keys_.erase(std::unique(keys_.begin(), keys_.end()), keys_.end());
-    sorted_ = keys_.size();
-}
-
+// Has KVILT_DECL only on its declaration, because g++ warns if `inline` follows [[gnu::noinline]].
 bool ReadSet::overlaps(const LogRecord& range_tombstone) const {
-    KVILT_ASSERT(sorted_ == keys_.size());
     const RangeTombstone erased(range_tombstone);
-    const auto key = std::lower_bound(keys_.begin(), keys_.end(), erased.from);
-    if (key != keys_.end() && erased.ends_above(*key)) return true;
+    for (const Bytes key : keys_)
+        if (key >= erased.from && erased.ends_above(key)) return true;
     for (const auto& [place, ranges] : ranges_)
         for (const Range& range : ranges)
             if ((!range.to || erased.from < *range.to) && erased.ends_above(range.from)) return true;

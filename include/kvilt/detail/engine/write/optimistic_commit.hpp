@@ -88,7 +88,7 @@ public:
     Result<bool> commit(const Batch& batch, ReadSet& reads, const WriteOptions& options,
                         Deadline read_until = no_deadline) {
         if (!start_) {
-            KVILT_ASSERT(reads.keys().empty()); // every read takes the snapshot
+            KVILT_ASSERT(reads.keys().size() == 0); // every read takes the snapshot
             KVILT_TRY(backend_.commit(batch, Always(), options));
             return true;
         }
@@ -105,6 +105,7 @@ public:
                 if (changes == Changes::none && conflicts_by_expiry(read_until)) changes = Changes::some;
                 if (changes != Changes::none) return false;
                 release_snapshot();
+                if (batch.is_single_use()) reads.forget_keys(); // the commit needs the memory
                 // Reopen the write gate now, so that other writers do not have to wait for our sync. The writer locks
                 // are enough to protect the rest of the commit.
                 admit_writers();
@@ -160,7 +161,7 @@ private:
         std::vector<std::size_t> shards;
         if constexpr (sharded) {
             std::vector<bool> read(backend_.shard_count());
-            for (const std::string& key : reads.keys()) read[backend_.shard_index(key)] = true;
+            for (const Bytes key : reads.keys()) read[backend_.shard_index(key)] = true;
             for (const auto& [place, ranges] : reads.ranges()) {
                 if (place.shard)
                     read[*place.shard] = true;
@@ -238,7 +239,7 @@ private:
     Result<bool> revalidate(const ReadSet& reads) {
         OptimisticCommit later(backend_);
         later.snapshot();
-        for (const std::string& key : reads.keys()) {
+        for (const Bytes key : reads.keys()) {
             KVILT_TRY_ASSIGN(same, same_value(key, later.start_->at));
             if (!same) return false;
         }

@@ -163,9 +163,16 @@ public:
 
     Result<LogPosition> append(const Batch& batch) KVILT_REQUIRES(writer_lock) {
         KVILT_TRY(batch.check_fences());
+        if (batch.is_used_up()) [[unlikely]] // the caller is retrying after the log has failed
+            return failure(Errc::full, "commit", "the disk is full: free some space, and run the transaction again");
         const Bytes body = batch.bytes();
-        return append(FrameKind::records, body.size(), batch.count(),
-                      [&](char* at, Sequence first) { copy_numbered(at, body, first); });
+        return append(FrameKind::records, body.size(), batch.count(), [&](char* at, Sequence first) {
+            if (batch.is_single_use()) [[unlikely]]
+                batch.use_up(at);
+            else
+                std::memcpy(at, body.data(), body.size());
+            number_records(at, body.size(), first);
+        });
     }
 
     // stage(), commit() and publish() are the three steps of append(). A cross-shard batch calls them individually.
@@ -199,8 +206,9 @@ public:
 
     // Makes the frame visible to readers.
     [[gnu::always_inline]] void publish(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
-        KVILT_ASSERT(staged.before == state_.published.load());                 // invariant 4
-        KVILT_ASSERT(!P::durable || staged.frame.position < state_.log->end()); // invariant 1
+        KVILT_ASSERT(staged.before == state_.published.load()); // invariant 4
+        KVILT_ASSERT(!P::durable || state_.options.read_only ||
+                     staged.frame.position < state_.log->end()); // invariant 1
         state_.active->log_bytes += Frame::header_bytes + staged.frame.records.size();
         state_.active->highest = staged.before + staged.count;
         if constexpr (P::erases_ranges)
@@ -213,6 +221,20 @@ public:
             else
                 detach_older_versions(staged.copy().frame);
         }
+    }
+
+    // See Engine::apply_foreign_commit().
+    bool index_and_publish(Bytes records) KVILT_REQUIRES(writer_lock) {
+        Staged staged{.frame = {.kind = FrameKind::records, .records = records}, .before = state_.published.load()};
+        bool is_next = true;
+        staged.frame.for_each([&](LogRecord& record) {
+            is_next = is_next && record.sequence() == staged.before + ++staged.count;
+            record.set_older(nullptr); // an address in the other process
+        });
+        if (!is_next) return false;
+        index_all(staged);
+        publish(staged);
+        return true;
     }
 
     // Abandons a staged frame because memory ran out, here or in another shard. The store remains writable. Concurrent
@@ -249,11 +271,7 @@ public:
     // Copies a batch's records to `at` and assigns them consecutive sequence numbers, starting with `first`.
     static void copy_numbered(char* at, Bytes records, Sequence first) noexcept {
         std::memcpy(at, records.data(), records.size());
-        for (std::size_t done = 0; done < records.size();) {
-            auto* record = reinterpret_cast<LogRecord*>(at + done);
-            record->set_sequence(first++);
-            done += record->bytes();
-        }
+        number_records(at, records.size(), first);
     }
 
     KVILT_REQUIRES(writer_lock)
@@ -356,6 +374,14 @@ private:
         Writer& writer_;
         typename P::Log& log_;
     };
+
+    static void number_records(char* at, std::size_t bytes, Sequence first) noexcept {
+        for (std::size_t done = 0; done < bytes;) {
+            auto* record = reinterpret_cast<LogRecord*>(at + done);
+            record->set_sequence(first++);
+            done += record->bytes();
+        }
+    }
 
     // The result of prepare() in a read-only store.
     [[gnu::noinline, gnu::cold]] Result<bool> refuse() const {

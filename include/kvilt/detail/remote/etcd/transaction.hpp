@@ -37,8 +37,8 @@ public:
                     [&](pbf_writer& to) { write_comparison(to, keys.stored(key), Target::changed_at, changed_at); });
             };
             for (const auto& [key, changed_at] : found_.keys) compare(key, changed_at);
-            for (const std::string& key : reads.keys())
-                if (!found_.keys.contains(key)) compare(key, 0); // still absent
+            for (const Bytes read : reads.keys())
+                if (const std::string key(read); !found_.keys.contains(key)) compare(key, 0); // still absent
             // The comparisons above detect keys that were changed or erased in a scanned range. The following ones
             // detect keys that were inserted into it.
             for (const auto& [place, ranges] : reads.ranges())

@@ -1,0 +1,12 @@
+// How one transaction raises the id sequences of tables; see detail/collections/id_sequence.hpp.
+#pragma once
+
+namespace kvilt::detail {
+
+enum class SequenceMode : unsigned char {
+    undecided,
+    inside,  // with writes of the transaction, which conflict with those of others
+    outside, // directly in the store
+};
+
+} // namespace kvilt::detail
