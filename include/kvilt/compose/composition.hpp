@@ -93,8 +93,9 @@ struct Composition {
         typename C::Options conflict{};
         /// A memory budget in bytes for the whole store, shared by the memtables, log segments and block cache.
         ///
-        /// It must be at least 1 MiB per shard, or 0 to apply only the limits of the individual policies. The budget
-        /// can lower those limits but never raises them. A smaller budget means more flushes and cache misses.
+        /// It must be at least 1 MiB per shard. It can lower the limits of the individual policies but never raises
+        /// them. A smaller budget means more flushes and cache misses. With 0, an LSM store fits the limits that were
+        /// left at their defaults into half of FileSystem::memory_limit_bytes(), and other stores have no budget.
         std::size_t memory_bytes_max = 0;
         /// The function to call for each Event. Setting it is a compile-time error unless the store is Monitored.
         [[no_unique_address]] typename kvilt::detail::EventHookOf<M>::type on_event{};

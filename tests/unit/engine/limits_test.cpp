@@ -17,6 +17,20 @@ using ShardsOnDisk = test_stores::RangeShards<test_stores::ArtLog>;
 
 } // namespace
 
+TEST_CASE("a small container shrinks the default sizes of an LSM store but not the chosen ones") {
+    using P = detail::BackendIn<test_stores::Tree>::Policies;
+    const auto fitted = [](engine::EngineOptions<P> options, std::uint64_t limit) {
+        engine::fit_defaults_to_memory<P>(options, limit);
+        return std::pair(options.memtable.bytes_max, options.table.cache_bytes_max);
+    };
+    CHECK(fitted({}, ~std::uint64_t{0}) == std::pair(64_MiB, 64_MiB));
+    CHECK(fitted({}, 2_GiB) == std::pair(64_MiB, 64_MiB));
+    CHECK(fitted({}, 192_MiB) == std::pair(8_MiB, 24_MiB));
+    CHECK(fitted(engine::options_per_shard<P>({}, 4), 192_MiB) == std::pair(2_MiB, 6_MiB));
+    CHECK(fitted({.memtable = {.bytes_max = 32_MiB}}, 192_MiB) == std::pair(32_MiB, 24_MiB));
+    CHECK(fitted({}, 1).first >= 64_KiB);
+}
+
 TEST_CASE("the manifest does not grow with the number of freed segments") {
     MemoryWorld world;
     auto store = Ring::open("store", {.log = {.segment_bytes_min = 4096}}, world.environment()).value();

@@ -145,6 +145,49 @@ TEST_CASE_TEMPLATE("short-lived processes keep a small store small whether they 
     }
 }
 
+TEST_CASE("a clean close leaves no long WAL to replay and loses nothing if its flush fails") {
+    for (const bool fails : {false, true}) {
+        MemoryWorld world;
+        Tree store = open<Tree>(world);
+        for (int n = 0; n < 400; ++n) store.put(std::to_string(n), std::string(1'000, 'v')).value();
+        if (fails) world.inject({.kind = CallKind::write, .path = "table-"});
+        CHECK(store.close());
+
+        const auto restarted = world.crash(CrashChoice::nothing_unsynced());
+        const Tree reopened = open<Tree>(*restarted);
+        CHECK(reopened.stats().memtable_keys == (fails ? 400 : 0));
+        CHECK(std::ranges::distance(reopened.scan(all())) == 400);
+    }
+}
+
+TEST_CASE("a long WAL is replayed at most twice if no process closes the store") {
+    MemoryWorld world;
+    {
+        Tree store = open<Tree>(world);
+        for (int n = 0; n < 400; ++n) store.put(std::to_string(n), std::string(1'000, 'v')).value();
+    }
+    CHECK(open<Tree>(world).stats().memtable_keys == 400); // recovery after a crash does not wait for a flush
+    CHECK(open<Tree>(world).stats().memtable_keys == 0);
+    const Tree store = open<Tree>(world);
+    CHECK(std::ranges::distance(store.scan(all())) == 400);
+}
+
+TEST_CASE("the small flushes of short-lived processes do not each rewrite a large store") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    const auto run = [&](int step) {
+        Tree store = open<Tree>(world);
+        for (int n = 0; n < 2'400; n += step) store.put(std::to_string(n), std::string(10'000, 'v')).value();
+        if (step == 1) store.compact().value();
+    };
+    const auto has_file = [&](const std::string& name) { return world.files().exists("store/" + name).value(); };
+    run(1);
+    const auto names = world.files().list("store").value();
+    const std::string large = *std::ranges::find_if(names, [](const auto& name) { return name.starts_with("table-"); });
+    for (int n = 0; n < 5; ++n) run(80);
+    CHECK(open<Tree>(world).stats().runs <= 4);
+    CHECK(has_file(large));
+}
+
 TEST_CASE("a process that writes nothing leaves the WAL unchanged") {
     MemoryWorld world;
     Tree first = open<Tree>(world);

@@ -218,16 +218,18 @@ public:
         return use_record.live;
     }
 
-    // Without a snapshot, the lookups are interleaved so that their cache misses overlap.
+    // The lookups are interleaved so that their cache misses overlap.
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
         const auto entered = state_->exclusive_use.enter();
-        if (at.snapshot != nullptr) return kvilt::detail::read_one_by_one(*this, keys, at, use);
+        const auto is_live = liveness_at(at.snapshot);
+        const Sequence sequence = at.snapshot != nullptr ? Sequence(*at.snapshot) : 0;
+        const Sequence* const snapshot = at.snapshot != nullptr ? &sequence : nullptr;
         for (std::size_t done = 0; done < keys.size(); done += interleaved_lookups_max) {
             const auto some = keys.subspan(done, std::min(interleaved_lookups_max, keys.size() - done));
             const Pin pin(state_->epochs);
-            KVILT_TRY(reader_.find_newest_of(pin, some, [&](std::size_t n, const Record& record) {
-                if (state_->snapshots.shows(record.cell)) use(done + n, record);
+            KVILT_TRY(reader_.find_each(pin, some, snapshot, [&](std::size_t n, const Record& record) {
+                if (is_live(record.cell)) use(done + n, record);
             }));
             maintenance_.after_read(pin);
         }
@@ -559,6 +561,17 @@ public:
         return segments > 2 && state_->log->disk_bytes() <= segments * segment_bytes;
     }
 
+    // Applies a commit of another process to this read-only engine. `records` is the body of a verified frame, in
+    // writable memory that outlives the engine. Returns false, and changes nothing, unless it is the very next commit.
+    [[gnu::cold]] bool apply_foreign_commit(Bytes records)
+        requires(P::tables && P::durable)
+    {
+        KVILT_ASSERT(state_->options.read_only); // a flush would look for the records in this engine's WAL
+        const auto entered = state_->exclusive_use.enter();
+        const detail::MutexLock lock(state_->writer);
+        return writer_.index_and_publish(records);
+    }
+
     // ---- the TTL marker of a node in a last-write-wins ring: see expiring_lww_format
 
     // Must be called before the engine serves requests.
@@ -868,6 +881,7 @@ private:
             if (auto resumed = resume_if_disk_was_full(); !resumed)
                 return resumed.error() == Errc::full && has_nothing_to_save() ? Result<void>() : resumed;
         KVILT_TRY(state_->health.check_no_failure());
+        if constexpr (P::tables && P::durable) flush_on_close();
         KVILT_TRY(seal_on_close());
         KVILT_TRY(state_->health.check_no_damage());
         return state_->check_present();
@@ -893,6 +907,19 @@ private:
             KVILT_TRY(state_->manifest().rewrite(state_->manifest().state()));
             return flush_under_lock();
         }
+    }
+
+    // Spares the next open the replay of a long WAL. The WAL makes the flush optional, so a failure is ignored.
+    [[gnu::cold]] void flush_on_close() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+        const detail::MutexLock lock(state_->maintainer);
+        detail::UniqueLock writing(state_->writer);
+        const std::size_t bytes = writer_.usage().unflushed_bytes;
+        writing.unlock();
+        if (bytes <= replay_bytes_max || !state_->health.healthy() || writer_.device_full()) return;
+        KVILT_TRY_BLOCK {
+            if (maintenance_.maintainer().measure_space() / 2 > bytes) static_cast<void>(flush_under_lock());
+        }
+        KVILT_CATCH(const std::bad_alloc&) {}
     }
 
     // A closed store keeps enough of its reserve to open and erase keys after other programs have filled the disk. The

@@ -95,7 +95,8 @@ struct EngineOptions {
     // Set for ring nodes with SSTables and a WAL; see Writer::prepare_in_reserve(). If null, the engine keeps no
     // reserve.
     std::shared_ptr<const ReserveUsers> reserve_users{};
-    std::size_t shards = 1; // the number of engines that share the disk
+    std::size_t shards = 1;  // the number of engines that share the disk
+    std::size_t engines = 1; // the number of engines that share the memory
 };
 
 template <class P>
@@ -140,10 +141,27 @@ Result<void> apply_budget(EngineOptions<P>& options) {
     return {};
 }
 
+// Gives an LSM store without a budget one of half the memory that the process may use. Sizes that the program has
+// chosen are kept. The kernel would otherwise evict the SSTables' filters in favor of the WAL, or kill the process.
+template <class P>
+void fit_defaults_to_memory(EngineOptions<P>& options, std::uint64_t limit_bytes) {
+    EngineOptions<P> fitted;
+    const bool has_default_memtable = options.memtable.bytes_max == fitted.memtable.bytes_max;
+    const bool has_default_cache = options.table.cache_bytes_max == fitted.table.cache_bytes_max;
+    fitted.memory_bytes_max = std::max<std::size_t>(limit_bytes / 2 / options.engines, memory_bytes_min);
+    static_cast<void>(apply_budget(fitted));
+    if (has_default_cache) options.table.cache_bytes_max = fitted.table.cache_bytes_max;
+    if (!has_default_memtable || fitted.memtable.bytes_max == options.memtable.bytes_max) return;
+    options.memtable.bytes_max = fitted.memtable.bytes_max;
+    if constexpr (P::durable)
+        options.log.spare_bytes_max = std::min(options.log.spare_bytes_max, fitted.log.spare_bytes_max);
+}
+
 // Returns the options for one of `shards` engines that split the store's memory budget evenly.
 template <class P>
 EngineOptions<P> options_per_shard(EngineOptions<P> options, std::size_t shards) {
     const std::size_t budget = options.memory_bytes_max;
+    options.engines = shards;
     if (budget != 0) options.memory_bytes_max = std::max<std::size_t>(budget / shards, 1); // 0 would mean no limit
     return options;
 }

@@ -47,6 +47,9 @@ public:
     // Runs the first phase.
     static Result<Recovery> begin(EngineOptions<P> options, const std::string& directory,
                                   const Environment& environment) {
+        if constexpr (P::tables)
+            if (options.memory_bytes_max == 0 && environment.files != nullptr)
+                fit_defaults_to_memory<P>(options, environment.files->memory_limit_bytes());
         KVILT_TRY(apply_budget<P>(options));
         Recovery recovery(std::move(options), directory, environment);
         KVILT_TRY(recovery.lock_and_read());
@@ -126,7 +129,10 @@ private:
         KVILT_TRY_ASSIGN(log, P::Log::open(context, state_->options.log));
         state_->log = std::move(log);
         if constexpr (P::durable) {
-            KVILT_TRY_ASSIGN(found, state_->log->scan(disk().manifest->state().log));
+            const LogState& listed = disk().manifest->state().log;
+            KVILT_TRY_ASSIGN(found, state_->log->scan(listed));
+            state_->bytes_replayed_again = listed.reopened.offset;
+            for (const SealedSegment& segment : listed.sealed) state_->bytes_replayed_again += segment.end;
             scan_ = std::move(found);
             state_->counters.bytes_cut.store(scan_.bytes_cut);
         }

@@ -130,6 +130,11 @@ protected:
     ~ShardGroup() = default;
 };
 
+// An LSM store flushes a longer WAL than this when it is closed, or else when it has had to replay it a second time. A
+// shorter one is kept, so that a program that writes little on each run does not leave an SSTable each time.
+// docs/decisions/0053-short-runs-continue-the-wal.md
+inline constexpr std::size_t replay_bytes_max = 256_KiB;
+
 // Statistics of the open store. The writer and the maintainer update them, and any thread may read them.
 template <ThreadsTag Threads>
 struct Counters {
@@ -236,6 +241,7 @@ struct State {
     // A tombstone in this segment or an earlier one may hide an old version that comes later in the log. See
     // Recovery::index_recovered().
     SegmentNumber stale_until = 0;
+    std::size_t bytes_replayed_again = 0; // the part of the WAL that an earlier open or close had already listed
     [[no_unique_address]] kvilt::detail::ExclusiveUse<Threads> exclusive_use{};
 
     // Returns the manifest of an open engine. Only recovery, which runs before the engine is shared, uses

@@ -295,8 +295,8 @@ public:
         return state_.tables->check_ahead(bytes);
     }
 
-    // If nothing has been written since the last flush, trims the spare WAL segments to an eighth of the total SSTable
-    // size.
+    // If nothing has been written since the last flush, trims the spare WAL segments to a sixteenth of the total
+    // SSTable size.
     void release_spare_segments() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         state_.epochs.collect();
         release_spare_segments(std::unique_lock(state_.writer));
@@ -387,7 +387,7 @@ private:
     void release_spare_segments(std::unique_lock<typename State<P>::WriterMutex> lock) KVILT_UNCHECKED {
         if (state_.log->active() != 0) return;
         state_.free_ready();
-        state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_min, table_bytes() / 8));
+        state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_min, table_bytes() / 16));
         lock.unlock();
         if constexpr (P::durable) state_.log->remove_freed();
     }

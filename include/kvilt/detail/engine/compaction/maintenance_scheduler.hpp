@@ -367,7 +367,8 @@ private:
             // Writes that continue the last segment do not allocate the reserve, which a copied store may lack.
             if (state_.space.keeps_headroom() && state_.log->room() != 0 && !state_.manifest().kept())
                 state_.space.refill_reserve(writer_.usage());
-            if (writer_.memtable_full() || state_.log->fragmented() || maintainer_.flush_frees_space()) {
+            if (writer_.memtable_full() || state_.log->fragmented() || state_.bytes_replayed_again > replay_bytes_max ||
+                maintainer_.flush_frees_space()) {
                 KVILT_TRY(writer_.freeze());
                 KVILT_TRY(maintainer_.flush_all());
                 maintainer_.release_spare_segments();

@@ -32,7 +32,7 @@ public:
     // dropped.
     void note_put(Bytes key) noexcept {
         const detail::MutexLock lock(mutex_);
-        if (++puts_unused_ > ranges_max) ranges_.clear();
+        if (++puts_ % ranges_max == 0) drop_unused();
         KVILT_TRY_BLOCK {
             for (Watch* watch = watches_; watch != nullptr; watch = watch->next_) watch->exclude(key);
             if (const auto range = containing(key); range != ranges_.end()) split(range, key);
@@ -69,9 +69,10 @@ public:
         auto range = containing(key);
         while (range != ranges_.end() && range->second.since.reached_by(at)) {
             bound = reverse ? range->first : range->second.to;
+            range->second.used_at = puts_;
             range = next_touching(range, reverse);
         }
-        if (bound) puts_unused_ = 0;
+        if (bound) last_skip_at_ = puts_;
         return bound;
     }
 
@@ -91,7 +92,7 @@ public:
             add(from, to, now);
         } else { // merge all overlapping ranges into one
             const Place last = std::prev(past_last);
-            End end{std::max(last->second.to, to), newest};
+            End end{std::max(last->second.to, to), newest, puts_};
             if (first->first > from) {
                 ranges_.erase(first, past_last);
                 insert(from, std::move(end));
@@ -168,9 +169,7 @@ public:
     }
 
 private:
-    // The maximum number of ranges (about two megabytes with short keys). Reaching it drops all of them. They are also
-    // dropped if ranges_max puts go by without any scan skipping a range. The next scan then walks over the erased keys
-    // again, which is cheap compared with those puts.
+    // The maximum number of ranges (about two megabytes with short keys). Reaching it drops all of them.
     static constexpr std::size_t ranges_max = 16 << 10;
 
     static constexpr std::size_t erased_per_note = 64;
@@ -178,6 +177,7 @@ private:
     struct End {
         std::string to; // exclusive
         Moment since;
+        std::uint64_t used_at; // the value of puts_ when the range was last extended or skipped
     };
     using Ranges = std::map<std::string, End, std::less<>>; // keyed by start; ranges do not overlap
     using Place = typename Ranges::iterator;
@@ -186,6 +186,19 @@ private:
     void drop_all() noexcept KVILT_REQUIRES(mutex_) {
         ranges_.clear();
         for (Watch* watch = watches_; watch != nullptr; watch = watch->next_) watch->broken_ = true;
+    }
+
+    // Every put searches the ranges, so they are thinned out once no scan uses them. The few that were used last stay
+    // much longer, because a queue is often idle while other keys are written. By the time that they go, compactions
+    // have normally removed their tombstones.
+    [[gnu::noinline]] void drop_unused() noexcept KVILT_REQUIRES(mutex_) {
+        constexpr std::size_t kept_max = 64;
+        if (puts_ - last_skip_at_ < ranges_max) return;
+        for (std::uint64_t age_max = 1024 * ranges_max;; age_max /= 2) {
+            for (auto range = ranges_.begin(); range != ranges_.end();)
+                range = puts_ - range->second.used_at >= age_max ? ranges_.erase(range) : std::next(range);
+            if (ranges_.size() <= kept_max) return;
+        }
     }
 
     Place first_ending_above(Bytes key) KVILT_REQUIRES(mutex_) {
@@ -222,7 +235,7 @@ private:
         const Moment older = lower->second.since.earliest(upper->second.since);
         const Moment newer = lower->second.since.latest(upper->second.since);
         if (snapshots_.any_between(older, newer)) return reverse ? lower : upper;
-        lower->second = {std::move(upper->second.to), newer};
+        lower->second = {std::move(upper->second.to), newer, puts_};
         ranges_.erase(upper);
         return lower;
     }
@@ -233,7 +246,7 @@ private:
         if (ranges_.size() >= ranges_max) ranges_.clear();
         for (auto next = first_ending_above(from); from < to; ++next) {
             const bool last = next == ranges_.end() || next->first >= to;
-            if (last || from < next->first) insert(from, {last ? to : next->first, since});
+            if (last || from < next->first) insert(from, {last ? to : next->first, since, puts_});
             if (last) return;
             from = next->second.to;
         }
@@ -247,8 +260,9 @@ private:
     detail::CheckedMutex<typename Threads::Mutex> mutex_{};
     typename Threads::template Atomic<bool> any_{false};
     Ranges ranges_ KVILT_GUARDED_BY(mutex_){};
-    Watch* watches_ KVILT_GUARDED_BY(mutex_) = nullptr;    // head of a linked list
-    std::size_t puts_unused_ KVILT_GUARDED_BY(mutex_) = 0; // puts since a scan last skipped a range
+    Watch* watches_ KVILT_GUARDED_BY(mutex_) = nullptr; // head of a linked list
+    std::uint64_t puts_ KVILT_GUARDED_BY(mutex_) = 0;   // the number of calls of note_put()
+    std::uint64_t last_skip_at_ KVILT_GUARDED_BY(mutex_) = 0;
     std::optional<std::string> last_erased_ KVILT_GUARDED_BY(mutex_){};
     std::size_t erased_ = 0; // accessed only by the writer
 };

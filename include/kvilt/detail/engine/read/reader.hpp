@@ -53,25 +53,27 @@ public:
         }
     }
 
-    // Like find_newest(), but for up to interleaved_lookups_max keys, with overlapping cache misses. Calls use(n,
-    // record) in order for each keys[n] that has a record.
+    // Like find() or, if `snapshot` is null, find_newest(), but for up to interleaved_lookups_max keys, with
+    // overlapping cache misses. Calls use(n, record) in order for each keys[n] that has a record.
     template <class Use>
-    Result<void> find_newest_of(const Pin& pin, std::span<const Bytes> keys, Use&& use) const KVILT_UNCHECKED {
+    Result<void> find_each(const Pin& pin, std::span<const Bytes> keys, const Sequence* snapshot,
+                           Use&& use) const KVILT_UNCHECKED {
         KVILT_ASSERT(keys.size() <= interleaved_lookups_max);
         Heads heads{};
         if constexpr (!P::tables) {
             const RangeTombstonesPtr* const erased = range_tombstones();
-            find_newest_of_each(*state_.active, keys, heads);
+            find_each_in(*state_.active, keys, snapshot, heads);
+            const Sequence at = snapshot != nullptr ? *snapshot : state_.published.load(std::memory_order_acquire);
             for (std::size_t n = 0; n < keys.size(); ++n)
-                if (heads[n] != nullptr && (erased == nullptr || !hides(*erased, *heads[n])))
+                if (heads[n] != nullptr && (erased == nullptr || !hides(*erased, *heads[n], at)))
                     use(n, heads[n]->record());
             return {};
         } else {
             const SuperVersion<P>& view = state_.current_view();
             for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
-                find_newest_of_each(*memtable, keys, heads);
+                find_each_in(*memtable, keys, snapshot, heads);
             using Search = typename VersionOf<P>::type::Search;
-            const Sequence at = state_.published.load(std::memory_order_acquire);
+            const Sequence at = snapshot != nullptr ? *snapshot : state_.published.load(std::memory_order_acquire);
             std::array<Search, interleaved_lookups_max> searches;
             std::uint64_t searched = 0;
             for (std::size_t n = 0; n < keys.size(); ++n) {
@@ -83,7 +85,7 @@ public:
             interleave(std::span(searches).first(keys.size()));
             for (std::size_t n = 0; n < keys.size(); ++n) {
                 if (heads[n] != nullptr) {
-                    if (!hides(view, *heads[n])) use(n, heads[n]->record());
+                    if (view.range_tombstones == nullptr || !view.hides(*heads[n], at)) use(n, heads[n]->record());
                     continue;
                 }
                 KVILT_TRY(use_found<typename TablesOf<P>::type::Found>(
@@ -112,8 +114,9 @@ private:
         return hides(erased, record, state_.published.load(std::memory_order_acquire));
     }
 
-    // Fills each null entry of `heads` with the key's newest published record in `memtable`, if it has one.
-    void find_newest_of_each(const MemTableInstance<P>& memtable, std::span<const Bytes> keys, Heads& heads) const {
+    // Fills each null entry of `heads` with the key's newest visible record in `memtable`, if it has one.
+    void find_each_in(const MemTableInstance<P>& memtable, std::span<const Bytes> keys, const Sequence* snapshot,
+                      Heads& heads) const {
         using SteppedLookup = typename SteppedLookupOf<typename P::Index>::type;
         std::array<SteppedLookup, interleaved_lookups_max> lookups;
         for (std::size_t n = 0; n < keys.size(); ++n)
@@ -122,7 +125,10 @@ private:
         for (std::size_t n = 0; n < keys.size(); ++n) {
             if (heads[n] != nullptr) continue;
             heads[n] = lookups[n].record();
-            if (heads[n] != nullptr && heads[n]->sequence() > state_.published.load(std::memory_order_acquire))
+            if (heads[n] == nullptr) continue;
+            if (snapshot != nullptr)
+                heads[n] = heads[n]->visible(*snapshot);
+            else if (heads[n]->sequence() > state_.published.load(std::memory_order_acquire))
                 heads[n] = newest_in(memtable, keys[n]);
         }
     }

@@ -8,8 +8,15 @@
 
 namespace kvilt::engine {
 
-// A Merge source that yields the records visible at sequence `at` in a log-only store, whose index lives as long as the
-// store. The steps of a scan may be hours apart, so between steps it protects only the segments of its last two
+// Returns the version of a key that a reader at `at` sees or, if there is none, the newest one, which Scan then skips.
+// A source must not skip that key itself: it does not know where the scan ends, and might pass any number of new keys.
+[[gnu::always_inline]] inline const LogRecord* version_for_scan(const LogRecord& newest, Sequence at) noexcept {
+    const LogRecord* const seen = newest.visible(at);
+    return seen != nullptr ? seen : &newest;
+}
+
+// A Merge source that yields one record per key, as of sequence `at` in a log-only store, whose index lives as long as
+// the store. The steps of a scan may be hours apart, so between steps it protects only the segments of its last two
 // records.
 //
 // Each step holds an epoch pin. Index nodes may be freed between steps, so if anything has been retired since the last
@@ -21,26 +28,26 @@ public:
         : state_(&state), cursor_(state.active->index), hazard_(state.hazard_pointers), at_(at) {}
 
     void seek(Bytes key) {
-        step(true, [&] { cursor_.seek(key); });
+        step([&] { cursor_.seek(key); });
     }
     void seek_first() {
-        step(true, [&] { cursor_.seek_first(); });
+        step([&] { cursor_.seek_first(); });
     }
     void next() {
-        step(true, [&] {
+        step([&] {
             if (!changed_) return cursor_.next();
             cursor_.seek(record_.key);
             if (cursor_.valid() && cursor_.record()->key() == record_.key) cursor_.next();
         });
     }
     void seek_before(Bytes key) {
-        step(false, [&] { cursor_.seek_before(key); });
+        step([&] { cursor_.seek_before(key); });
     }
     void seek_last() {
-        step(false, [&] { cursor_.seek_last(); });
+        step([&] { cursor_.seek_last(); });
     }
     void previous() {
-        step(false, [&] { changed_ ? cursor_.seek_before(record_.key) : cursor_.previous(); });
+        step([&] { changed_ ? cursor_.seek_before(record_.key) : cursor_.previous(); });
     }
     bool valid() const noexcept { return valid_; }
     const Record& record() const noexcept { return record_; }
@@ -48,19 +55,16 @@ public:
 
 private:
     template <class Move>
-    void step(bool forwards, Move move) {
+    void step(Move move) {
         const typename Epochs<typename P::Threads>::Pin pin(state_->epochs);
         const ReclaimEpoch now = state_->epochs.now();
         changed_ = std::exchange(epoch_, now) != now;
         move();
-        for (valid_ = false; cursor_.valid(); forwards ? cursor_.next() : cursor_.previous()) {
-            const LogRecord* const seen = cursor_.record()->visible(at_);
-            if (seen == nullptr) continue;
-            hazard_.protect(seen);
-            record_ = seen->record();
-            valid_ = true;
-            return;
-        }
+        valid_ = cursor_.valid();
+        if (!valid_) return;
+        const LogRecord* const version = version_for_scan(*cursor_.record(), at_);
+        hazard_.protect(version);
+        record_ = version->record();
     }
 
     State<P>* state_;
@@ -81,41 +85,36 @@ public:
 
     void seek(Bytes key) {
         cursor_.seek(key);
-        skip_unseen(true);
+        load();
     }
     void seek_first() {
         cursor_.seek_first();
-        skip_unseen(true);
+        load();
     }
     void next() {
         cursor_.next();
-        skip_unseen(true);
+        load();
     }
     void seek_before(Bytes key) {
         cursor_.seek_before(key);
-        skip_unseen(false);
+        load();
     }
     void seek_last() {
         cursor_.seek_last();
-        skip_unseen(false);
+        load();
     }
     void previous() {
         cursor_.previous();
-        skip_unseen(false);
+        load();
     }
     bool valid() const noexcept { return valid_; }
     const Record& record() const noexcept { return record_; }
     Result<void> status() const { return {}; }
 
 private:
-    void skip_unseen(bool forwards) {
-        for (valid_ = false; cursor_.valid(); forwards ? cursor_.next() : cursor_.previous()) {
-            const LogRecord* const seen = cursor_.record()->visible(at_);
-            if (seen == nullptr) continue;
-            record_ = seen->record();
-            valid_ = true;
-            return;
-        }
+    void load() {
+        valid_ = cursor_.valid();
+        if (valid_) record_ = version_for_scan(*cursor_.record(), at_)->record();
     }
 
     typename Index::Cursor cursor_;
