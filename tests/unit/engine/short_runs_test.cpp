@@ -154,7 +154,7 @@ TEST_CASE("a clean close leaves no long WAL to replay and loses nothing if its f
         CHECK(store.close());
 
         const auto restarted = world.crash(CrashChoice::nothing_unsynced());
-        const Tree reopened = open<Tree>(*restarted);
+        const Tree reopened = open<Tree>(*restarted, {.read_only = true});
         CHECK(reopened.stats().memtable_keys == (fails ? 400 : 0));
         CHECK(std::ranges::distance(reopened.scan(all())) == 400);
     }

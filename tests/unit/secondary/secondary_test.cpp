@@ -143,6 +143,41 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a value that a secondary read from the WA
 }
 
 // https://github.com/facebook/rocksdb/issues/7815, https://github.com/facebook/rocksdb/issues/12821
+TEST_CASE_FIXTURE(WriterAndSecondary, "a refresh reads only the new commits") {
+    const auto reads_to_follow = [&](int commit) {
+        for (int n = 0; n < 2; ++n) { // the first may have to follow a new manifest
+            writer.put("count", std::to_string(commit + n)).value();
+            const std::uint64_t before = world.calls(CallKind::read);
+            CHECK(reader.refresh().value());
+            CHECK(reader.get("count").value() == std::to_string(commit + n));
+            if (n == 1) return world.calls(CallKind::read) - before;
+        }
+        return std::uint64_t{0};
+    };
+    const std::uint64_t with_short_wal = reads_to_follow(0);
+    for (int n = 0; n < 50; ++n) writer.put(std::to_string(n), std::string(1'000, 'v')).value();
+    CHECK(reads_to_follow(2) == with_short_wal);
+    CHECK(!reader.refresh().value());
+}
+
+TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary applies erases and new segments without changing its snapshots") {
+    writer.erase_range(range("a", "b")).value(); // the first range tombstone changes the manifest
+    for (const char* key : {"a", "b", "c", "d"}) writer.put(key, "old").value();
+    reader.refresh().value();
+    const auto before = reader.snapshot();
+    writer.erase_range(range("a", "c")).value();
+    writer.erase("c").value();
+    for (int n = 0; n < 300; ++n) writer.put("d", std::string(1'000, 'v') + std::to_string(n)).value();
+    CHECK(reader.refresh().value());
+    CHECK(std::ranges::distance(reader.scan(all())) == 1);
+    CHECK(reader.get("d").value()->ends_with("299"));
+    CHECK(reader.verify().has_value());
+    for (const char* key : {"a", "b", "c", "d"}) CHECK(before.get(key).value() == "old");
+    writer.put("a", "new").value();
+    CHECK(reader.refresh().value());
+    CHECK(std::ranges::distance(reader.scan(all())) == 2);
+}
+
 TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary follows new maps across several new manifests") {
     CHECK(Map<int, int>::open_existing(reader, "0").error() == Errc::not_found);
     for (int number = 0; number < 3; ++number) {
@@ -313,13 +348,17 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary reports real damage and keeps
     for (const std::string& name : names)
         if (world.contents("store/" + name).value().contains("logged")) log = "store/" + name;
 
+    std::string expected = "flushed";
     SUBCASE("in a synced frame") { world.flip(log, 100, 1).value(); }
     SUBCASE("in a segment header") { world.flip(log, 20, 1).value(); }
     SUBCASE("in the manifest") { world.flip(file_named("manifest-"), 20, 1).value(); }
-    SUBCASE("a lost SSTable") { world.files().remove(file_named("table-")).value(); }
+    SUBCASE("a lost SSTable") {
+        world.files().remove(file_named("table-")).value();
+        expected = "logged"; // the secondary still has the file open
+    }
     CHECK(follow().error() == Errc::corruption);
     static_cast<void>(reader.refresh());
-    CHECK(reader.get("key").value() == "flushed");
+    CHECK(reader.get("key").value() == expected);
 }
 
 TEST_CASE("a secondary does not take a long stretch of damage for the end of the WAL") {

@@ -740,13 +740,13 @@ TEST_CASE("a large transaction commits the last write to each key") {
     };
     InMemory store;
     transact(store, [&](auto& t) {
-        for (int n = 0; n < keys; ++n) t.put(key(n), t.get(key(n)).value().value_or(value_of(n)));
-        for (int n = 0; n < keys; n += 7) t.put(key(n), value_of(n + 1));
-        for (int n = 0; n < keys; n += 11) t.erase(key(n));
+        for (int n = 0; n < keys; ++n) t.put(key<int>(n), t.get(key<int>(n)).value().value_or(value_of(n)));
+        for (int n = 0; n < keys; n += 7) t.put(key<int>(n), value_of(n + 1));
+        for (int n = 0; n < keys; n += 11) t.erase(key<int>(n));
     }).value();
     int wrong = 0;
     for (int n = 0; n < keys; ++n)
-        wrong += store.get(key(n)).value().value_or("") != (n % 11 == 0 ? "" : value_of(n + (n % 7 == 0)));
+        wrong += store.get(key<int>(n)).value().value_or("") != (n % 11 == 0 ? "" : value_of(n + (n % 7 == 0)));
     CHECK(wrong == 0);
 }
 

@@ -273,6 +273,13 @@ public:
         return {};
     }
 
+    bool apply_foreign_commit([[maybe_unused]] Bytes records) override {
+        if constexpr (Provides<B, Capability::tables, Capability::durable, Capability::checkpoints> &&
+                      !Provides<B, Capability::sharded>)
+            return backend_.engine_at(0).apply_foreign_commit(records);
+        return false;
+    }
+
     Result<void> check_may_close() const override { return detail::check_may_close(backend_); }
     void stop_events() noexcept override {
         if constexpr (Provides<B, Capability::monitored>)

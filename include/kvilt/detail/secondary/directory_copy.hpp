@@ -31,6 +31,7 @@ struct CapturedFile {
 struct NewFrames {
     bool any = false;
     bool change_catalogue = false;
+    std::vector<Frame> frames{}; // only from follow_log(), in commit order
 };
 
 // Every step keeps its results, so repeating it reads only the edits, SSTables and frames that are new.
@@ -51,9 +52,15 @@ public:
     // Returns true if neither CURRENT nor the manifest has changed since read_manifest().
     KVILT_DECL Result<bool> manifest_unchanged() const;
 
-    // Completes the copy, and adds its files to `to` under their paths. Only probe_log() and manifest_unchanged() may
+    // Completes the copy, and adds its files to `to` under their paths. Only the const functions and follow_log() may
     // be called afterwards.
     KVILT_DECL Result<void> finish(std::map<std::string, CapturedFile>& to);
+
+    // Returns the frames that have been added since finish() or the previous call. Their memory is writable, and lives
+    // as long as this object.
+    KVILT_DECL Result<NewFrames> follow_log();
+    // Returns true if the TTL clock's file has not changed since finish().
+    KVILT_DECL Result<bool> clock_unchanged() const;
 
 private:
     struct Segment {
@@ -92,6 +99,9 @@ private:
     engine::ManifestState state_{};
     std::map<std::uint64_t, std::shared_ptr<File>> tables_{};
     std::vector<Segment> segments_{};
+    std::string clock_{}; // the contents of CLOCK
+    bool is_finished_ = false;
+    std::vector<std::shared_ptr<FileCopy>> followed_{}; // the memory of the frames from follow_log()
 };
 
 } // namespace kvilt::secondary

@@ -167,6 +167,8 @@ KVILT_DECL Result<NewFrames> DirectoryCopy::read_log(std::vector<Segment>& segme
     };
     KVILT_TRY(visit_log_files(read_segment));
     segments = std::move(live);
+    std::sort(found.frames.begin(), found.frames.end(),
+              [](const Frame& a, const Frame& b) { return a.position < b.position; }); // file names are recycled
     return found;
 }
 
@@ -177,7 +179,7 @@ KVILT_DECL Result<void> DirectoryCopy::read_frames(const File& file, Segment& se
     if (limit < FileHeader::bytes) return {};
     if (segment.copy == nullptr) segment.copy = std::make_shared<FileCopy>(segment.capacity);
     char* const data = segment.copy->memory.data();
-    segment.header->write(data, "log");
+    if (!is_finished_) segment.header->write(data, "log");
     for (std::size_t wanted = 4_KiB;;) {
         const std::uint32_t from = segment.end = segment.settled;
         KVILT_TRY_ASSIGN(count, file.read_at(from, data + from, std::min(wanted, limit - from)));
@@ -188,6 +190,7 @@ KVILT_DECL Result<void> DirectoryCopy::read_frames(const File& file, Segment& se
             segment.settled = segment.end;
             found.any = true;
             found.change_catalogue |= changes_catalogue(*frame);
+            if (is_finished_) found.frames.push_back(*frame);
         }
         const std::size_t next = segment.end - segment.settled + declared_frame_bytes(read, segment.end, limit);
         if (segment.settled == from && next <= wanted) return {};
@@ -257,14 +260,29 @@ KVILT_DECL Result<void> DirectoryCopy::finish(std::map<std::string, CapturedFile
         if (segment.copy != nullptr) add(segment.name, {.copy = std::move(segment.copy)});
     }
     // The writer overwrites CLOCK in place, so one read could see both of its copies half written.
-    std::string clock;
     for (bool stable = false; !stable;) {
         KVILT_TRY_ASSIGN(again, read_file("CLOCK"));
-        stable = again == clock;
-        clock = std::move(again);
+        stable = again == clock_;
+        clock_ = std::move(again);
     }
-    if (!clock.empty()) add("CLOCK", capture(clock));
+    if (!clock_.empty()) add("CLOCK", capture(clock_));
+    is_finished_ = true;
     return {};
+}
+
+// finish() has given the segments' memory to the store, so the new frames get memory of their own.
+KVILT_DECL Result<NewFrames> DirectoryCopy::follow_log() {
+    KVILT_ASSERT(is_finished_);
+    KVILT_TRY_ASSIGN(found, read_log(segments_));
+    for (const Segment& segment : segments_)
+        if (std::find(followed_.begin(), followed_.end(), segment.copy) == followed_.end())
+            followed_.push_back(segment.copy);
+    return found;
+}
+
+KVILT_DECL Result<bool> DirectoryCopy::clock_unchanged() const {
+    KVILT_TRY_ASSIGN(clock, read_file("CLOCK"));
+    return clock == clock_;
 }
 
 } // namespace kvilt::secondary

@@ -2,6 +2,7 @@
 // docs/decisions/0077-secondaries-recover-a-copy.md
 #pragma once
 
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/secondary/directory_copy.hpp>
 
 #include <map>
@@ -42,6 +43,12 @@ public:
     // Returns true if the writer has neither committed anything nor edited a manifest since take().
     KVILT_DECL Result<bool> is_current() const;
 
+    enum class Progress : std::uint8_t { none, applied, needs_new_copy };
+    // Passes the body of each new commit to `apply`, in order. That is possible only if the store has one directory,
+    // and nothing but its rows has changed. Once this has failed, or `apply` has returned false, only a new copy can
+    // catch up. The bodies live as long as this object. Not thread-safe with itself or with is_current().
+    KVILT_DECL Result<Progress> catch_up(kvilt::detail::FunctionRef<bool(Bytes records)> apply);
+
     KVILT_DECL Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override;
     KVILT_DECL Result<bool> exists(const std::string& path) const override;
     KVILT_DECL Result<std::vector<std::string>> list(const std::string& directory) const override;
@@ -50,6 +57,7 @@ public:
     std::string absolute(const std::string& path) const override { return shared_->live.absolute(path); }
     std::optional<FileStatus> status(const std::string& path) const override { return shared_->live.status(path); }
     Result<FileId> identify(const std::string& path) const override { return shared_->live.identify(path); }
+    std::uint64_t memory_limit_bytes() const override { return shared_->live.memory_limit_bytes(); }
 
     Result<void> remove(const std::string& path) override { return refuse(path); }
     Result<void> rename(const std::string& from, const std::string&) override { return refuse(from); }
@@ -75,6 +83,7 @@ private:
     KVILT_DECL bool is_frozen(const std::string& path) const;
 
     std::shared_ptr<Shared> shared_;
+    bool has_lost_commits_ = false; // catch_up() has read commits that it did not apply
 };
 
 } // namespace kvilt::secondary

@@ -111,6 +111,24 @@ KVILT_DECL Result<bool> FrozenFiles::is_current() const {
     return manifests_unchanged(); // last, because a flush may have removed the new frames before the probe
 }
 
+KVILT_DECL Result<FrozenFiles::Progress> FrozenFiles::catch_up(kvilt::detail::FunctionRef<bool(Bytes)> apply) {
+    if (shared_->directories.size() > 1) { // the parts of a cross-shard batch would have to be matched
+        KVILT_TRY_ASSIGN(current, is_current());
+        return current ? Progress::none : Progress::needs_new_copy;
+    }
+    if (std::exchange(has_lost_commits_, true)) return Progress::needs_new_copy;
+    DirectoryCopy& directory = shared_->directories.front();
+    KVILT_TRY_ASSIGN(found, directory.follow_log());
+    KVILT_TRY_ASSIGN(same_files, directory.manifest_unchanged()); // afterwards, as in is_current()
+    KVILT_TRY_ASSIGN(same_clock, found.any ? directory.clock_unchanged() : true);
+    if (!same_files || !same_clock || found.change_catalogue) return Progress::needs_new_copy;
+    for (const Frame& frame : found.frames)
+        if (frame.kind != FrameKind::seal && (frame.kind != FrameKind::records || !apply(frame.records)))
+            return Progress::needs_new_copy;
+    has_lost_commits_ = false;
+    return found.any ? Progress::applied : Progress::none;
+}
+
 KVILT_DECL bool FrozenFiles::is_frozen(const std::string& path) const {
     const std::size_t slash = path.rfind('/');
     const auto holds_it = [&](const DirectoryCopy& one) { return one.path() == Bytes(path).substr(0, slash); };

@@ -33,7 +33,8 @@ struct Primary {
 };
 
 // Invariants:
-//   1. A generation never changes. refresh() opens the next one without blocking readers, and then swaps a pointer.
+//   1. A generation changes only by commits to its rows, which refresh() applies like a writer. For any other change,
+//      refresh() opens the next generation without blocking readers, and then swaps a pointer.
 //   2. Every call, cursor, snapshot and transaction shares ownership of the generation in which it started.
 //   3. The identity and the open collections belong to this object, so maps and tables outlive the generations.
 //   4. If the catalogue differs, the fences are broken under the same lock as the swap. A query that reads the new

@@ -61,8 +61,9 @@ KVILT_DECL SecondaryBackend::SecondaryBackend(Start&& start)
 KVILT_DECL Result<bool> SecondaryBackend::refresh() {
     const std::lock_guard refreshing(refreshing_);
     const std::shared_ptr<const Generation> previous = newest(); // released after mutex_, because closing it is slow
-    KVILT_TRY_ASSIGN(is_current, previous->files->is_current());
-    if (is_current) return false;
+    const auto apply = [&](Bytes records) { return previous->store->apply_foreign_commit(records); };
+    KVILT_TRY_ASSIGN(progress, previous->files->catch_up(apply));
+    if (progress != FrozenFiles::Progress::needs_new_copy) return progress == FrozenFiles::Progress::applied;
     KVILT_TRY_ASSIGN(next, primary_.open_generation(previous.get()));
     const auto in_use = collections::CollectionsInUse::at(collections_in_use_);
     const std::lock_guard lock(mutex_);
@@ -84,7 +85,6 @@ KVILT_DECL detail::AnyCursor* SecondaryBackend::shard_cursor(std::size_t shard, 
     return new GenerationCursor(at.generation, std::move(inner));
 }
 
-// The generation never changes, but its own snapshot is still needed, because it fixes the time for TTLs.
 KVILT_DECL const void* SecondaryBackend::take_snapshot() const {
     auto taken = std::make_unique<Point>(Point{newest()});
     taken->snapshot = taken->generation->store->take_snapshot();
@@ -98,9 +98,12 @@ KVILT_DECL void SecondaryBackend::release_snapshot(const void* snapshot) const n
 
 KVILT_DECL detail::AnyTransaction* SecondaryBackend::begin_transaction() {
     std::shared_ptr<const Generation> generation = newest();
-    detail::AnyTransaction* const transaction = generation->store->begin_transaction();
+    std::unique_ptr<detail::AnyTransaction> transaction(generation->store->begin_transaction());
+    // Makes the transaction take its snapshot now, so that it sees the same state whatever a later refresh does.
+    const auto ignore = [](Bytes) {};
+    static_cast<void>(transaction->view_newest(row_marker, detail::Callback<Bytes>::to(ignore)));
     transaction->keeps_open = std::move(generation);
-    return transaction;
+    return transaction.release();
 }
 
 KVILT_DECL std::shared_ptr<const Generation> SecondaryBackend::newest() const noexcept {
