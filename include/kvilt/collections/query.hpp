@@ -6,6 +6,7 @@
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/page_token.hpp>
+#include <kvilt/detail/collections/query_scope.hpp>
 #include <kvilt/detail/collections/siblings.hpp>
 #include <kvilt/front/scan_range.hpp>
 
@@ -154,7 +155,7 @@ struct QueryRange<Cursor, std::pair<Key, Value>, true> {
 ///
 /// **Multi-valued indexes.** A row that matches through several elements appears once, at its first match in the
 /// query's order. This also holds for count(), for limit() and across pages, as long as the row does not change between
-/// them. The row is still read once per match.
+/// them. To read each row only once, the query remembers up to 32 MiB of row keys.
 ///
 /// **Lifetime.** A query holds no cursor, so it can be copied freely. It may outlive its store, in which case running
 /// it fails with Errc::closed.
@@ -168,7 +169,8 @@ class Query {
     // These aliases are templates so that they are instantiated only when a query is run. A store that cannot scan a
     // map can then still use a Query to erase a range of it.
     template <class From = Source>
-    using Limited = collections::LimitedCursor<decltype(std::declval<const From&>().scan({}, {}, {}))>;
+    using Limited = collections::LimitedCursor<decltype(std::declval<const From&>().scan(
+        std::declval<const collections::QueryScope&>(), {}))>;
     template <class From = Source>
     using Cursor = detail::LeasedCursor<Limited<From>>;
     template <class From = Source>
@@ -331,15 +333,23 @@ public:
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] Answer<std::optional<Entry>> first() const {
-        std::optional<Entry> found;
-        KVILT_TRY(for_each([&](auto... parts) {
-            found.emplace(std::move(parts)...);
-            return Visit::stop;
-        }));
-        return found;
+        if constexpr (Source::is_unique_key) {
+            KVILT_TRY_ASSIGN(selection, selected());
+            if (selection.empty() || rows_max_ == 0) return std::optional<Entry>();
+            return source_.template look_up<Entry>(scope(1), selection);
+        } else {
+            std::optional<Entry> found;
+            KVILT_TRY(for_each([&](auto... parts) {
+                found.emplace(std::move(parts)...);
+                return Visit::stop;
+            }));
+            return found;
+        }
     }
 
-    /// Counts the results. This reads every matching entry, so it takes linear time. A key with siblings counts once.
+    /// Counts the results, in time proportional to their number. A key with siblings counts once.
+    ///
+    /// A query on an index reads only the index, unless it continues a page of a multi-valued one.
     ///
     /// @retval Errc::invalid_argument The token passed to after() came from a different query.
     /// @retval Errc::closed The store is closed.
@@ -354,6 +364,12 @@ public:
             while (count < rows_max_ && rows.next()) ++count;
             KVILT_TRY(rows.status());
         } else {
+            if constexpr (Source::is_index) {
+                KVILT_TRY_ASSIGN(selection, selected());
+                if (selection.empty()) return count;
+                KVILT_TRY_ASSIGN(counted, source_.count_entries(scope(rows_max_), std::move(selection), direction()));
+                if (counted) return *counted;
+            }
             KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
             while (detail::step(rows, direction())) ++count;
             KVILT_TRY(rows.status());
@@ -372,7 +388,7 @@ public:
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::gap.
     [[nodiscard]] Answer<Page> page() const {
-        KVILT_TRY_ASSIGN(rows, cursor(no_limit));
+        KVILT_TRY_ASSIGN(rows, cursor(rows_max_ == no_limit ? no_limit : rows_max_ + 1));
         return read_page<Entry>(
             rows, [&] { return decode(rows.key(), rows.value()); }, [&](Bytes key) { return source_.stored_key(key); });
     }
@@ -528,12 +544,8 @@ private:
         return rows;
     }
 
-    // The part of the key that determines the shard.
-    std::string placed_key() const {
-        std::string placed = first_.substr(0, placed_);
-        append_placed_bytes(placed, placed_);
-        return placed;
-    }
+    collections::QueryScope scope(std::size_t rows_max) const { return {first_, placed_, rows_, rows_max}; }
+    std::string placed_key() const { return scope(rows_max_).placed_key(); }
 
     template <class From = Source>
     Result<Cursor<From>> cursor(std::size_t rows_max) const {
@@ -544,7 +556,7 @@ private:
     Cursor<From> cursor(Range rows, std::size_t rows_max) const {
         return Cursor<From>(source_.backend.lifetime(), [&] {
             if (rows.empty()) return Limited<From>(std::nullopt, 0);
-            return Limited<From>(source_.scan(placed_key(), std::move(rows), rows_), rows_max);
+            return Limited<From>(source_.scan(scope(rows_max), std::move(rows)), rows_max);
         });
     }
 

@@ -156,13 +156,16 @@ public:
     ///
     ///     const auto id = issues.insert({.title = "Crash on startup"}).value();
     ///
-    /// Ids start at 1, and each is greater than every id that the table has ever held, including ids that were passed
-    /// to put() and ids of rows that were erased or have expired. The id is recorded in the same commit as the row, so
-    /// it is exactly as durable: it can be assigned again only if its transaction does not commit, or if the row was
-    /// not synced and is lost in a crash. Dropping the table resets the sequence.
+    /// Ids start at 1, and each is greater than every id that the table held before the call, including ids that were
+    /// passed to put() and ids of rows that were erased or have expired. An id can be assigned again only if its row
+    /// was not synced and is lost in a crash. Dropping the table resets the sequence.
     ///
-    /// Compared with put(), the call costs two more point lookups, a seek in each shard and one more record in the
-    /// commit. Concurrent transactions that insert into the same table conflict, and all but one are retried.
+    /// In a transaction, the id is reserved at once, as in PostgreSQL, so concurrent inserts do not conflict. Ids may
+    /// then have gaps, because a transaction that is rolled back or retried does not return its ids, and a process does
+    /// not return those that it has reserved in advance. Rows may also commit in a different order than their ids.
+    /// Only a transaction that first puts a row with an id beyond the sequence conflicts with other inserts.
+    ///
+    /// Compared with put(), the call costs two more point lookups, a seek in each shard and one more record in the log.
     ///
     /// @retval Errc::invalid_argument The row's id is not 0. To choose the id yourself, call put_if_absent().
     /// @retval Errc::exists The row would violate a unique index. An enclosing transaction can still commit.
@@ -541,7 +544,9 @@ public:
     /// is empty never match. If that field is not the first, the query must have a value or a condition for it.
     /// Otherwise it does not compile, or fails with Errc::invalid_argument when it is run.
     ///
-    /// The query reads the index entries from one shard, and then fetches each row from the shard that owns it.
+    /// The query reads the index entries from one shard, and then fetches the rows in batches. With a value for each
+    /// field of a UniqueIndex, it costs two point lookups. The value for an optional field must then not be a
+    /// `std::optional` itself.
     template <auto... members, class... Named>
         requires(sizeof...(members) != 0)
     [[nodiscard]] auto by(const Named&... named) const {
@@ -711,8 +716,9 @@ private:
             using Chosen = typename Indexes::template At<choice.position>;
             constexpr bool all = collections::needs_order<S, values == 0>();
             constexpr bool repeats_rows = Chosen::multi_valued && values == Chosen::list_position();
-            using Plain = std::conditional_t<repeats_rows, collections::TableSource<S, all, Chosen, Row, Key>,
-                                             collections::TableSource<S, all, Chosen>>;
+            constexpr bool one_entry = Chosen::template names_one_entry<Named...>();
+            using Plain = std::conditional_t<repeats_rows, collections::TableSource<S, all, Chosen, false, Row, Key>,
+                                             collections::TableSource<S, all, Chosen, one_entry>>;
             using Source = std::conditional_t<
                 ambiguous && values == Wanted::size, collections::WithoutConditions<Plain>,
                 std::conditional_t<repeats_rows && values != 0, collections::WithCondition<Plain>, Plain>>;
@@ -769,14 +775,15 @@ private:
             return failure(Errc::invalid_argument, "insert",
                            "the row already has an id: set it to 0 to get a new one, or call put_if_absent()");
         for (;;) {
-            KVILT_TRY_ASSIGN(id, indexes().sequence_in(*backend_, current).template next<Id>());
+            KVILT_TRY_ASSIGN(next, indexes().sequence_in(*backend_, current).template next<Id>());
+            const Id id = next.id;
             const auto create = [&](std::optional<Row>& old) {
                 if (old) return false;
                 old.emplace(row).*partition = id;
                 return true;
             };
-            KVILT_TRY_ASSIGN(written, indexes().template change_row<true>(*backend_, current, *find_key(id), options,
-                                                                          false, create));
+            KVILT_TRY_ASSIGN(written, indexes().change_row(*backend_, current, *find_key(id), options, false, create,
+                                                           !next.is_reserved));
             if (!written) continue; // another writer has taken the id
             row.*partition = id;
             return true;

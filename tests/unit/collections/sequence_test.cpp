@@ -138,7 +138,7 @@ TEST_CASE("confusing insert() with put() is an error") {
     CHECK(tickets.count().value() == 0);
 }
 
-TEST_CASE("only a committed insert uses up an id") {
+TEST_CASE("an insert in a transaction uses up its id even if it does not commit") {
     InMemory store;
     auto tickets = Coded::open(store, "tickets").value();
     const auto rolled_back = transact(store, [&](auto& t) -> Result<void> {
@@ -147,12 +147,76 @@ TEST_CASE("only a committed insert uses up an id") {
     });
     CHECK(error_of(rolled_back) == Errc::not_found);
     transact(store, [&](auto& t) {
-        CHECK(t.in(tickets).insert({.code = "a"}).value() == 1);
+        CHECK(t.in(tickets).insert({.code = "a"}).value() == 2);
         CHECK(error_of(t.in(tickets).insert({.code = "a"})) == Errc::exists);
         t.in(tickets).clear().value();
-        CHECK(t.in(tickets).insert({.code = "a"}).value() == 2);
+        CHECK(t.in(tickets).insert({.code = "a"}).value() == 4);
     }).value();
-    CHECK(tickets.insert({.code = "b"}).value() == 3);
+    CHECK(error_of(tickets.insert({.code = "a"})) == Errc::exists);
+    CHECK(tickets.insert({.code = "b"}).value() == 5);
+}
+
+TEST_CASE("transactions that insert and erase rows do not conflict with other inserts") {
+    InMemory store;
+    auto tickets = Coded::open(store, "tickets").value();
+    auto first = begin_transaction(store).value();
+    auto second = begin_transaction(store).value();
+    CHECK(first.in(tickets).insert({.code = "a"}).value() == 1);
+    CHECK(tickets.insert({.code = "b"}).value() == 2);
+    second.in(tickets).erase(2).value();
+    CHECK(second.in(tickets).insert({.code = "c"}).value() == 3);
+    CHECK(tickets.insert({.code = "d"}).value() == 4);
+    CHECK(second.commit());
+    CHECK(first.commit());
+    CHECK(tickets.verify().value() == 3);
+}
+
+TEST_CASE("a transaction can mix assigned and chosen ids in either order") {
+    InMemory store;
+    auto tickets = Tickets::open(store, "tickets").value();
+    const auto run = [&](bool commits, auto use) {
+        auto t = begin_transaction(store).value();
+        auto own = t.in(tickets);
+        use(own);
+        if (commits) CHECK(t.commit());
+    };
+    run(true, [](auto& own) {
+        CHECK(own.insert({}).value() == 1);
+        own.put({10}).value();
+        CHECK(own.insert({}).value() == 11);
+    });
+    run(true, [](auto& own) {
+        own.put({20}).value();
+        CHECK(own.insert({}).value() == 21);
+    });
+    run(false, [](auto& own) { own.put({127}).value(); });
+    CHECK(tickets.insert({}).value() == 22);
+}
+
+TEST_CASE("ids that were reserved in advance leave no gap and are never used twice") {
+    collections_test::World world;
+    std::int8_t last = 0;
+    const auto insert_in_transaction = [&](auto& store, auto& tickets) {
+        return transact(store, [&](auto& t) { return t.in(tickets).insert({}); });
+    };
+    {
+        auto store = world.open<SharedTree>();
+        auto tickets = Tickets::open(store, "tickets").value();
+        for (int n = 0; n < 30; ++n) {
+            CHECK(insert_in_transaction(store, tickets).value() == ++last);
+            CHECK(tickets.insert({}).value() == ++last);
+            if (n % 4 == 0) tickets.put({++last}).value();
+            tickets.erase(last).value();
+        }
+        tickets.clear().value();
+    }
+    auto store = world.open<SharedTree>();
+    auto tickets = Tickets::open(store, "tickets").value();
+    for (std::int8_t id = insert_in_transaction(store, tickets).value(); id != 127;) {
+        REQUIRE(id > std::exchange(last, id));
+        id = insert_in_transaction(store, tickets).value();
+    }
+    CHECK(error_of(insert_in_transaction(store, tickets)) == Errc::full);
 }
 
 // Runs `intrusion` when it is first copied, which insert() does after it has chosen an id.

@@ -26,6 +26,7 @@ class SchemaTree;
 
 namespace kvilt::collections {
 
+class ReservedIds;
 class SchemaHistory;
 
 // Schema catalogue and fencing
@@ -109,6 +110,7 @@ struct Definition {
     // Must be called before the id sequence under `key` is raised to `id`, so that the id is not reused after a
     // salvage.
     KVILT_DECL void reserve_id(Bytes key, Bytes id) const;
+    KVILT_DECL ReservedIds& reserved_ids() const;
 
     // Whether there is a staging area, and this row is from before its migration.
     KVILT_DECL bool predates_migration(Bytes stored) const noexcept;

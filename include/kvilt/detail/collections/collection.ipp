@@ -112,6 +112,8 @@ KVILT_DECL void Definition::reserve_id(Bytes key, Bytes id) const {
     reserved_id.store(bound, std::memory_order_release);
 }
 
+KVILT_DECL ReservedIds& Definition::reserved_ids() const { return in_use->reserved_ids(entry.number); }
+
 KVILT_DECL bool Definition::predates_migration(Bytes stored) const noexcept {
     return entry.staging != 0 && history->is_before(stored, entry.stage());
 }

@@ -5,6 +5,8 @@
 #include <kvilt/detail/codec/key_parts.hpp>
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
+#include <kvilt/detail/collections/schema/catalogue_copy.hpp>
+#include <kvilt/detail/collections/schema/reserved_ids.hpp>
 #include <kvilt/detail/core/assert.hpp>
 
 #include <limits>
@@ -26,19 +28,43 @@ namespace kvilt::collections {
 //   3. insert() takes the id after both of those values, and commits only if it is the one to raise the mark to that
 //      id. Imports therefore need not know about the mark. A bulk load raises it nevertheless, because salvage may
 //      lose the rows.
+//   4. A transaction would conflict with every other insert if it did the same. Its insert() instead reserves the id by
+//      raising the mark outside the transaction, which satisfies invariant 2 in advance. In a local store it reserves
+//      more ids than it needs, and every insert() of the process uses those up first.
+//   5. A transaction raises the marks either inside or outside, but never both, because it would conflict with itself.
+//      Its first need decides. A put() of a row with a larger id chooses the inside, so that it can be rolled back.
 //
 // An object serves one attempt at a write, and must outlive the RowCommit's commit().
 template <class Backend>
 class IdSequence {
-public:
-    IdSequence(Backend& backend, const Collection& table, const Definition& current)
-        : backend_(backend), rows_(table.rows()), current_(current), key_(sequence_key(current.entry.number)) {}
+    using Mode = detail::SequenceMode;
 
-    // Adds a write to `commit` that raises the mark to the id in `row_key`. Returns false if it is already that high.
+public:
+    template <class Id>
+    struct Next {
+        Id id;
+        bool is_reserved; // otherwise the caller has to be the one to raise the mark to it
+    };
+
+    IdSequence(Backend& backend, const Collection& table, const Definition& current)
+        : backend_(backend), table_(table), current_(current), key_(sequence_key(current.entry.number)) {}
+
+    // Raises the mark to the id in `row_key`, or adds a write to `commit` that does. Returns whether it added one.
     Result<bool> raise(RowCommit<Backend>& commit, Bytes row_key) {
-        KVILT_TRY(read_mark());
         const Bytes id = id_in(row_key);
-        if (mark_ && id <= *mark_) return false;
+        if constexpr (InTransaction<Backend>) {
+            if (backend_.sequence_mode() != Mode::inside) {
+                KVILT_TRY_ASSIGN(is_covered, outside().covers(id));
+                if (is_covered) return false;
+                if (backend_.sequence_mode() == Mode::outside) {
+                    KVILT_TRY(outside().catch_up(row_key));
+                    return false;
+                }
+                backend_.sequence_mode() = Mode::inside;
+            }
+        }
+        KVILT_TRY_ASSIGN(is_covered, covers(id));
+        if (is_covered) return false;
         current_.reserve_id(key_, id);
         commit.expect(key_, mark_);
         commit.put_without_deadline(key_, id);
@@ -47,23 +73,79 @@ public:
 
     // Raises the mark to the largest id in the table, and to the id in `row_key` unless that is empty.
     Result<void> catch_up(Bytes row_key = {}) {
+        if constexpr (InTransaction<Backend>)
+            if (chooses_outside()) return outside().catch_up(row_key);
+        if (!row_key.empty()) current_.reserved_ids().skip(CatalogueCopy::id_number(id_in(row_key)));
         for (;;) {
             auto read = read_largest(); // g++ 12 warns if the value is moved out
             if (!read) return std::unexpected(read.error());
             std::optional<std::string>& largest = *read;
             if (!row_key.empty() && (!largest || id_in(row_key) > *largest)) largest = id_in(row_key);
             if (!largest || largest == mark_) return {};
-            KVILT_ASSERT(largest > mark_); // invariant 1
-            current_.reserve_id(key_, *largest);
-            KVILT_TRY_ASSIGN(swapped,
-                             collections::swap_value(backend_, current_, key_, mark_, largest, WriteOptions()));
+            KVILT_TRY_ASSIGN(swapped, swap_mark(*largest));
             if (swapped) return {};
         }
     }
 
-    // Returns the id that insert() should try next. Writes nothing.
+    // Returns the id that insert() should try next.
     template <class Id>
-    Result<Id> next() {
+    Result<Next<Id>> next(bool reserves = false) {
+        if constexpr (InTransaction<Backend>)
+            if (chooses_outside()) {
+                KVILT_TRY_ASSIGN(reserved, outside().template next<Id>(true));
+                return Next<Id>{reserved.id, true};
+            }
+        ReservedIds& in_advance = current_.reserved_ids();
+        const std::uint64_t zero = CatalogueCopy::id_number(encoded(Id{0}));
+        for (;;) {
+            KVILT_TRY_ASSIGN(last, last_id<Id>());
+            const std::uint64_t taken = InTransaction<Backend> ? 0 : in_advance.take(zero + last);
+            if (taken != 0) return Next<Id>{static_cast<Id>(taken - zero), true};
+
+            const std::uint64_t left = static_cast<std::uint64_t>(std::numeric_limits<Id>::max()) - last;
+            if (left == 0)
+                return failure(Errc::full, "insert",
+                               current_.entry.name + " has used its largest possible id, " + std::to_string(last) +
+                                   ": copy the rows into a table with a wider id");
+            if (!reserves) return Next<Id>{static_cast<Id>(last + 1), false};
+
+            const bool is_shared = detail::actual_capabilities(backend_).has(Capability::remote);
+            const std::uint64_t end = last + (is_shared ? 1 : std::min(in_advance.next_block(), left));
+            KVILT_TRY_ASSIGN(swapped, swap_mark(encoded(static_cast<Id>(end))));
+            if (!swapped) continue;
+            in_advance.add(zero + last + 1, zero + end);
+            return Next<Id>{static_cast<Id>(last + 1), true};
+        }
+    }
+
+    // Whether the mark has reached `id`. If so, that id is no longer available.
+    Result<bool> covers(Bytes id) {
+        KVILT_TRY(read_mark());
+        if (!mark_ || id > *mark_) return false;
+        current_.reserved_ids().skip(CatalogueCopy::id_number(id));
+        return true;
+    }
+
+private:
+    auto outside() const {
+        return IdSequence<std::remove_reference_t<decltype(backend_.outside())>>(backend_.outside(), table_, current_);
+    }
+
+    bool chooses_outside() {
+        if (backend_.sequence_mode() == Mode::undecided) backend_.sequence_mode() = Mode::outside;
+        return backend_.sequence_mode() == Mode::outside;
+    }
+
+    template <class Id>
+    static std::string encoded(Id id) {
+        std::string bytes;
+        typed::append_key_part(bytes, id);
+        return bytes;
+    }
+
+    // Returns the greatest of the mark, the largest id in the table and 0.
+    template <class Id>
+    Result<std::uint64_t> last_id() {
         KVILT_TRY_ASSIGN(largest, read_largest());
         Id last = 0;
         if (largest) {
@@ -71,15 +153,19 @@ public:
             if (!typed::read_key_part(from, last) || !from.done())
                 return failure(Errc::corruption, "insert", "the id sequence of " + current_.entry.name + " is invalid");
         }
-        if (last == std::numeric_limits<Id>::max())
-            return failure(Errc::full, "insert",
-                           current_.entry.name + " has used its largest possible id, " + std::to_string(last) +
-                               ": copy the rows into a table with a wider id");
-        return last > 0 ? static_cast<Id>(last + 1) : Id{1};
+        return last > 0 ? static_cast<std::uint64_t>(last) : 0;
     }
 
-private:
-    Bytes id_in(Bytes row_key) const { return row_key.substr(rows_.size(), row_key.size() - rows_.size() - 2); }
+    // Returns false if the mark has changed since it was read.
+    Result<bool> swap_mark(const std::string& id) {
+        KVILT_ASSERT(id > mark_); // invariant 1
+        current_.reserve_id(key_, id);
+        return collections::swap_value(backend_, current_, key_, mark_, id, WriteOptions());
+    }
+
+    Bytes id_in(Bytes row_key) const {
+        return row_key.substr(table_.rows().size(), row_key.size() - table_.rows().size() - 2);
+    }
 
     Result<void> read_mark() {
         mark_.reset();
@@ -92,8 +178,9 @@ private:
     Result<std::optional<std::string>> read_largest() {
         KVILT_TRY(read_mark());
         std::optional<std::string> largest = mark_;
-        Range above = prefix(rows_);
-        if (mark_) above.from = rows_ + *mark_ + "\xff"; // a row's key continues with the high byte of `placed`, 0
+        Range above = prefix(table_.rows());
+        if (mark_)
+            above.from = table_.rows() + *mark_ + "\xff"; // a row's key continues with the high byte of `placed`, 0
         for (std::size_t shard = 0; shard < collections::shard_count(backend_); ++shard) {
             auto rows = collections::shard_cursor(backend_, shard, above);
             if (rows.prev() && (!largest || id_in(rows.key()) > *largest)) largest = id_in(rows.key());
@@ -103,7 +190,7 @@ private:
     }
 
     Backend& backend_;
-    const std::string& rows_;
+    const Collection& table_;
     const Definition& current_;
     std::string key_;
     std::optional<std::string> mark_{};

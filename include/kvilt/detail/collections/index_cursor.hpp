@@ -1,204 +1,180 @@
-// Cursors that scan an index and look up the row for each entry.
+// A cursor that reads the entries of an index, and looks up the row for each.
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
+#include <kvilt/detail/database/erased_backend.hpp>
 #include <kvilt/front/snapshot.hpp>
 
 #include <algorithm>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 namespace kvilt::collections {
 
-// A detail::Cursor whose keys are index keys and whose values are the rows they point to, read from one snapshot.
-template <class Backend, class Pinned, class Index, bool all>
-class IndexCursor {
+// A detail::Cursor over a key that may exist. It reads a unique index with one point lookup, which unlike a seek is
+// answered by the SSTables' filters.
+class LookupCursor : public detail::CursorBase<LookupCursor> {
 public:
-    // `rows` is the key prefix of the table's rows. See scan_placed() for `placed` and `all`.
-    IndexCursor(const Backend& backend, Pinned pinned, std::string rows, Bytes placed, Range entries)
-        : backend_(&backend), rows_(std::move(rows)), pinned_(std::move(pinned)),
-          entries_(collections::scan_placed<all>(backend, placed, std::move(entries), pinned_.at())) {
+    // The cursor is empty unless `range` contains `key`.
+    template <class Backend>
+    LookupCursor(const Backend& backend, std::string key, const Range& range, ReadAtOf<Backend> at)
+        : key_(std::move(key)) {
+        static_assert(detail::Cursor<LookupCursor>);
+        if (range.contains(key_)) found_ = detail::read_stored(backend, key_, at, stored_);
+    }
+
+    Bytes key() const noexcept { return key_; }
+    Bytes value() const noexcept { return stored_.value; }
+    Result<void> status() const {
+        KVILT_TRY(found_);
+        return {};
+    }
+
+private:
+    friend detail::CursorBase<LookupCursor>;
+
+    bool start(detail::Direction direction, std::optional<Bytes> gap) const {
+        return *found_ && (!gap || (key_ >= *gap) == (direction == detail::Direction::forward));
+    }
+    static bool advance(detail::Direction) noexcept { return false; }
+
+    std::string key_;
+    detail::StoredValue stored_{};
+    Result<bool> found_ = false;
+};
+
+// The part of an IndexCursor that does not depend on its types: a batch of entries with their rows.
+class IndexBatch {
+public:
+    struct Found {
+        std::string entry{};
+        std::string row_key{};
+        std::string row{};
+        bool has_row = false;
+    };
+
+    // `rows_max` is the number of rows after which the caller is expected to stop.
+    IndexBatch(Capabilities store, std::size_t rows_max) noexcept
+        : first_size_(store.has(Capability::remote) ? 16 : 1),
+          size_max_(store.has(Capability::remote)           ? 128
+                    : store.has(Capability::in_transaction) ? 1 // an unused entry would only cause conflicts
+                                                            : 32),
+          rows_left_(rows_max) {}
+
+    const Found& current() const noexcept { return found_[at_]; }
+    bool empty() const noexcept { return size_ == 0; }
+    // Returns false at the end of the batch.
+    bool advance() noexcept { return ++at_ < size_; }
+
+    // Starts the next batch. The first one of a pass is small, because the size of the rows is not known yet.
+    void restart(bool is_first) noexcept {
+        constexpr std::size_t bytes_max = 1_MiB;
+        rows_left_ -= std::min(rows_left_, size_);
+        wanted_ = is_first ? first_size_ : std::clamp<std::size_t>(bytes_max / row_bytes_max_, 1, size_max_);
+        if (rows_left_ != 0) wanted_ = std::min(wanted_, rows_left_);
+        at_ = size_ = 0;
+    }
+    bool wants_more() const noexcept { return size_ < wanted_; }
+
+    // Adds an entry, and returns its row's key, which so far is only `prefix`.
+    std::string& add(Bytes entry, Bytes prefix) {
+        if (size_ == found_.size()) found_.resize(wanted_);
+        Found& found = found_[size_++];
+        found.entry = entry;
+        found.row_key.reserve(63); // most keys then allocate once
+        found.has_row = false;
+        return found.row_key = prefix;
+    }
+
+    std::span<const Bytes> row_keys() {
+        keys_.resize(size_);
+        for (std::size_t n = 0; n < size_; ++n) keys_[n] = found_[n].row_key;
+        return keys_;
+    }
+
+    // The callback of read_many().
+    void operator()(std::size_t n, const Record& row) {
+        found_[n].row = row.cell.value;
+        found_[n].has_row = true;
+        row_bytes_max_ = std::max(row_bytes_max_, row.cell.value.size());
+    }
+
+    [[gnu::cold]] static Result<void> missing_row() {
+        return failure(Errc::corruption, "read by index",
+                       "an index entry points to a missing row: call verify() on the table");
+    }
+
+private:
+    std::size_t first_size_;
+    std::size_t size_max_;
+    std::size_t rows_left_;
+    std::size_t row_bytes_max_ = 1;
+    std::size_t wanted_ = 0;
+    std::size_t size_ = 0;
+    std::size_t at_ = 0;
+    std::vector<Found> found_{}; // never shrinks, so that the strings keep their memory
+    std::vector<Bytes> keys_{};
+};
+
+// A detail::Cursor whose keys are index keys and whose values are the rows they point to, read from one snapshot. It
+// fetches rows in batches, so that their cache misses, device reads or round trips overlap. `Entries` is a cursor over
+// the index, and `Pinned` a result of pin() in store_traits.hpp.
+template <class Backend, class Pinned, class Entries, class Index>
+class IndexCursor : public detail::CursorBase<IndexCursor<Backend, Pinned, Entries, Index>> {
+public:
+    // `rows` is the key prefix of the table's rows, and must outlive the cursor. open(ReadAt) returns the entries.
+    template <class Open>
+    IndexCursor(const Backend& backend, Pinned pinned, Bytes rows, std::size_t rows_max, Open open)
+        : backend_(&backend), rows_(rows), pinned_(std::move(pinned)), entries_(open(pinned_.at())),
+          batch_(detail::actual_capabilities(backend), rows_max) {
         static_assert(detail::Cursor<IndexCursor>);
     }
 
-    void seek(Bytes key) { entries_.seek(key); }
-    bool next() { return status_ && load(entries_.next()); }
-    bool prev() { return status_ && load(entries_.prev()); }
-    Bytes key() const noexcept { return entries_.key(); }
-    Bytes value() const noexcept { return row_; }
+    Bytes key() const noexcept { return batch_.current().entry; }
+    Bytes value() const noexcept { return batch_.current().row; }
     Result<void> status() const { return status_; }
 
     using IndexTag = void;
-    std::string row_key() const {
-        std::string key = rows_;
-        Index::append_row_key(key, entries_.key(), entries_.value());
-        return key;
-    }
+    std::string row_key() const { return batch_.current().row_key; }
 
 private:
-    using Entries = decltype(collections::scan_placed<all>(std::declval<const Backend&>(), {}, {}));
-
-    [[gnu::always_inline]] bool load(bool on_entry) {
-        if (!on_entry) {
-            status_ = entries_.status();
-            return false;
-        }
-        std::string key = rows_;
-        Result<bool> found = false;
-        if (Index::append_row_key(key, entries_.key(), entries_.value()))
-            found = detail::view_value(*backend_, key, pinned_.at(), [this](Bytes row) { row_ = row; });
-        if (found && *found) return true;
-        if (found)
-            status_ = failure(Errc::corruption, "read by index",
-                              "an index entry points to a missing row: call verify() on the table");
-        else
-            status_ = std::unexpected(std::move(found).error());
-        return false;
-    }
-
-    const Backend* backend_;
-    std::string rows_;
-    Pinned pinned_;
-    Entries entries_;
-    std::string row_{};
-    Result<void> status_{};
-};
-
-// An IndexCursor for remote stores. It fetches rows in batches to save round trips.
-template <class Backend, class Pinned, class Index, bool all>
-class ReadAheadIndexCursor : public detail::CursorBase<ReadAheadIndexCursor<Backend, Pinned, Index, all>> {
-public:
-    ReadAheadIndexCursor(const Backend& backend, Pinned pinned, std::string rows, Bytes placed, Range entries)
-        : backend_(&backend), rows_(std::move(rows)), pinned_(std::move(pinned)),
-          entries_(collections::scan_placed<all>(backend, placed, std::move(entries), pinned_.at())) {
-        static_assert(detail::Cursor<ReadAheadIndexCursor>);
-    }
-
-    Bytes key() const noexcept { return found_[at_].entry; }
-    Bytes value() const noexcept { return *found_[at_].row; }
-    Result<void> status() const { return status_; }
-
-    using IndexTag = void;
-    std::string row_key() const { return keys_[at_]; }
-
-private:
-    friend detail::CursorBase<ReadAheadIndexCursor>;
-    using Entries = decltype(collections::scan_placed<all>(std::declval<const Backend&>(), {}, {}));
-
-    static constexpr std::size_t rows_min = 16; // start small: the query may need only a few rows
-    static constexpr std::size_t rows_max = 128;
-
-    struct Found {
-        std::string entry{};
-        std::optional<std::string> row{};
-    };
+    friend detail::CursorBase<IndexCursor>;
 
     bool start(detail::Direction direction, std::optional<Bytes> gap) {
         if (gap) entries_.seek(*gap);
-        found_.clear();
-        ahead_ = rows_min;
-        return advance(direction);
+        return read_batch(direction, true) && has_row();
     }
-
     bool advance(detail::Direction direction) {
-        if (++at_ >= found_.size()) {
-            status_ = read(direction);
-            if (!status_ || found_.empty()) return false;
-        }
-        if (found_[at_].row) return true;
-        status_ = failure(Errc::corruption, "read by index",
-                          "an index entry points to a missing row: call verify() on the table");
-        return false;
+        return (batch_.advance() || read_batch(direction, false)) && has_row();
     }
 
-    Result<void> read(detail::Direction direction) {
-        found_.clear();
-        at_ = 0;
-        keys_.clear();
-        while (keys_.size() < ahead_ && detail::step(entries_, direction)) {
-            keys_.push_back(rows_);
-            if (!Index::append_row_key(keys_.back(), entries_.key(), entries_.value())) keys_.back() = rows_;
-            found_.push_back({std::string(entries_.key()), std::nullopt});
+    bool has_row() {
+        if (!batch_.current().has_row) status_ = IndexBatch::missing_row();
+        return batch_.current().has_row;
+    }
+
+    bool read_batch(detail::Direction direction, bool is_first) {
+        for (batch_.restart(is_first); batch_.wants_more() && detail::step(entries_, direction);) {
+            std::string& row_key = batch_.add(entries_.key(), rows_);
+            Index::append_row_key(row_key, entries_.key(), entries_.value()); // a corrupt entry leads to no row
         }
-        KVILT_TRY(entries_.status());
-        ahead_ = std::min(2 * ahead_, rows_max);
-        const std::vector<Bytes> wanted(keys_.begin(), keys_.end());
-        return backend_->read_many(wanted, pinned_.at(),
-                                   [this](std::size_t n, const Record& row) { found_[n].row = row.cell.value; });
+        status_ = entries_.status();
+        if (!status_ || batch_.empty()) return false;
+        status_ = detail::read_many(*backend_, batch_.row_keys(), pinned_.at(), batch_);
+        return status_.has_value();
     }
 
     const Backend* backend_;
-    std::string rows_;
+    Bytes rows_;
     Pinned pinned_;
     Entries entries_;
-    std::size_t ahead_ = rows_min;
-    std::vector<Found> found_{};
-    std::vector<std::string> keys_{}; // of the rows in found_
-    std::size_t at_ = 0;
+    IndexBatch batch_;
     Result<void> status_{};
 };
-
-// A detail::Cursor over a multi-valued index that stops only at each row's first entry in the direction of travel. It
-// recomputes the row's entries instead of remembering the rows it has seen, so it needs no memory, and a query that
-// resumes from a page token skips the rows of earlier pages. `Key` is the table's PrimaryKey.
-template <class Cursor, class Row, class Key, class Index>
-class DistinctCursor {
-public:
-    // `cursor` yields rows of the program's type, and must keep `table` alive. `position` is the position of Index in
-    // the table. `whole` is the query's range, including any earlier pages.
-    DistinctCursor(Cursor cursor, const Collection& table, std::size_t position, Range whole)
-        : cursor_(std::move(cursor)), table_(&table), prefix_(&table.index_prefixes()[position]),
-          whole_(std::move(whole)) {
-        static_assert(detail::Cursor<DistinctCursor>);
-    }
-
-    void seek(Bytes key) { cursor_.seek(key); }
-    bool next() { return step(detail::Direction::forward); }
-    bool prev() { return step(detail::Direction::backward); }
-    Bytes key() const noexcept { return cursor_.key(); }
-    Bytes value() const noexcept { return cursor_.value(); }
-    Result<void> status() const { return status_ ? cursor_.status() : status_; }
-
-private:
-    bool step(detail::Direction direction) {
-        while (status_ && detail::step(cursor_, direction)) {
-            Result<Row> row = decode_value<Row>(cursor_.value());
-            if (!row)
-                status_ = std::unexpected(std::move(row).error());
-            else if (!has_matched_before(*row, direction))
-                return true;
-        }
-        return false;
-    }
-
-    bool has_matched_before(const Row& row, detail::Direction direction) const {
-        const std::string row_key = Key::key_of(table_->rows(), row);
-        for (const IndexEntry& entry : Index::entries_of(row, *prefix_, Bytes(row_key).substr(table_->rows().size())))
-            if (whole_.contains(entry.key) &&
-                (direction == detail::Direction::forward ? entry.key < key() : entry.key > key()))
-                return true;
-        return false;
-    }
-
-    Cursor cursor_;
-    const Collection* table_;
-    const std::string* prefix_;
-    Range whole_;
-    Result<void> status_{};
-};
-
-// Returns an index cursor that reads from `pinned`, a result of pin() in store_traits.hpp.
-template <class Index, bool all, class Backend, class Pinned>
-auto scan_index(const Backend& backend, Pinned pinned, const std::string& rows, Bytes placed, Range entries) {
-    if constexpr (Provides<Backend, Capability::remote, Capability::multi_get>)
-        return ReadAheadIndexCursor<Backend, Pinned, Index, all>(backend, std::move(pinned), rows, placed,
-                                                                 std::move(entries));
-    else
-        return IndexCursor<Backend, Pinned, Index, all>(backend, std::move(pinned), rows, placed, std::move(entries));
-}
 
 } // namespace kvilt::collections

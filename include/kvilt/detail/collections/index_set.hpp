@@ -37,7 +37,7 @@ namespace kvilt::collections {
 //      only other programs declare. The fence rejects a write that was prepared for an older set of indexes.
 //   5. A row and its entries have the same TTL deadline, so they expire together.
 //
-// If any program declares AutoIncrement, the same commit also maintains the table's IdSequence.
+// If any program declares AutoIncrement, a write also maintains the table's IdSequence.
 //
 // Thread-safe. The Table keeps the Collection alive.
 template <class Row, bool has_sequence, class... Indexes>
@@ -69,9 +69,9 @@ public:
     // Like change_value(), but also updates the index entries. Starts over if another writer changes the row or claims
     // one of its unique keys. If `options` sets no TTL, `keeps_deadline` decides whether the row keeps its deadline.
     // With `needs_new_id`, returns false if the sequence has already reached the row's id.
-    template <bool needs_new_id = false, class Backend, class Options, class Change>
+    template <class Backend, class Options, class Change>
     Result<bool> change_row(Backend& backend, const Definition& current, const std::string& key, const Options& options,
-                            bool keeps_deadline, Change& change) const {
+                            bool keeps_deadline, Change& change, [[maybe_unused]] bool needs_new_id = false) const {
         KVILT_ASSERT(key.starts_with(rows()));
         for (;;) {
             RowCommit<Backend> commit(backend, key, current.fence);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/collections/query_scope.hpp>
 #include <kvilt/detail/collections/row_cursor.hpp>
 #include <kvilt/detail/collections/upgrading_cursor.hpp>
 #include <kvilt/detail/core/small_buffer.hpp>
@@ -47,13 +48,15 @@ struct MapSource {
     using Store = S;
     static constexpr bool is_map = true;
     static constexpr bool in_all_shards = true;
+    static constexpr bool is_index = false;
+    static constexpr bool is_unique_key = false;
 
     detail::BackendRef<BackendOf<S>> backend;
     [[no_unique_address]] typename StoreTraits<S>::At at;
     std::shared_ptr<const Collection> collection;
 
     Result<void> check() const { return backend.check(read_access<S>); }
-    auto scan(Bytes, Range rows, const Range&) const {
+    auto scan(const QueryScope&, Range rows) const {
         return collections::scan_map<S>(*backend, at, collection, std::move(rows));
     }
     auto stored_cursor(Bytes, Range rows) const { return collections::scan_stored<S>(*backend, at, std::move(rows)); }

@@ -2,7 +2,9 @@
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/collections/distinct_rows.hpp>
 #include <kvilt/detail/collections/index_cursor.hpp>
+#include <kvilt/detail/collections/query_scope.hpp>
 #include <kvilt/detail/collections/upgrading_cursor.hpp>
 
 #include <memory>
@@ -34,12 +36,15 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
 }
 
 // Reads one shard, or `all` shards if the query does not specify a partition. `Index` is void for a primary key query.
-// `Row` and `Key` are void unless a row can match the query through several entries.
-template <class S, bool all, class Index = void, class Row = void, class Key = void>
+// `one_entry` is true if the query names a key of a unique index. `Row` and `Key` are void unless a row can match the
+// query through several entries.
+template <class S, bool all, class Index = void, bool one_entry = false, class Row = void, class Key = void>
 struct TableSource {
     using Store = S;
     static constexpr bool is_map = false;
     static constexpr bool in_all_shards = all;
+    static constexpr bool is_index = !std::is_void_v<Index>;
+    static constexpr bool is_unique_key = one_entry;
 
     detail::BackendRef<BackendOf<S>> backend;
     [[no_unique_address]] typename StoreTraits<S>::At at;
@@ -58,23 +63,83 @@ struct TableSource {
     auto stored_cursor(Bytes placed, Range range) const {
         return collections::scan_placed<all>(*backend, placed, std::move(range), at.at());
     }
-    // `whole` is the query's range, of which `range` is the part that remains to be read.
-    auto scan(Bytes placed, Range range, [[maybe_unused]] const Range& whole) const {
-        if constexpr (std::is_void_v<Row>) {
-            return scan_entries(placed, std::move(range));
+    auto scan(const QueryScope& scope, Range range) const {
+        if constexpr (!is_index) {
+            return UpgradingCursor(stored_cursor(scope.placed_key(), std::move(range)), collection, *backend, at.at());
+        } else if constexpr (std::is_void_v<Row>) {
+            return rows_of(scope, [&](auto pinned) { return entries(scope, std::move(range), pinned); });
         } else {
-            using Entries = decltype(scan_entries(placed, {}));
-            return DistinctCursor<Entries, Row, Key, Index>(scan_entries(placed, std::move(range)), *collection,
-                                                            position, whole);
+            auto seen = std::make_unique<SeenRows>(scope.is_whole(range));
+            auto rows =
+                rows_of(scope, [&](auto pinned) { return unseen(entries(scope, std::move(range), pinned), *seen); });
+            return DistinctCursor<decltype(rows), Row, Key, Index>(std::move(rows), std::move(seen), *collection,
+                                                                   position, scope.whole);
         }
     }
-    auto scan_entries(Bytes placed, Range&& range) const {
-        if constexpr (std::is_void_v<Index>)
-            return UpgradingCursor(stored_cursor(placed, std::move(range)), collection, *backend, at.at());
+
+    // Reads the row of a unique key without the cost of a cursor.
+    template <class Value>
+    Result<std::optional<Value>> look_up(const QueryScope& scope, const Range& range) const {
+        std::string row_key;
+        detail::StoredValue row;
+        KVILT_TRY_ASSIGN(found, read_through_entry(scope, range, row_key, row));
+        if constexpr (!is_snapshot<S>) KVILT_TRY(collection->check_index(position));
+        if (!found) return std::optional<Value>();
+        KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*collection, row_key, row.value));
+        return std::optional<Value>(std::move(decoded));
+    }
+
+    Result<bool> read_through_entry(const QueryScope& scope, const Range& range, std::string& row_key,
+                                    detail::StoredValue& row) const {
+        const auto pinned = at.pin(*backend);
+        LookupCursor entry(*backend, scope.whole_key(), range, pinned.at());
+        KVILT_TRY(entry.status());
+        if (!entry.next()) return false;
+        row_key.reserve(collection->rows().size() + entry.value().size());
+        Index::append_row_key(row_key.append(collection->rows()), entry.key(), entry.value());
+        KVILT_TRY_ASSIGN(has_row, detail::read_stored(*backend, row_key, pinned.at(), row));
+        if (!has_row) KVILT_TRY(IndexBatch::missing_row());
+        return true;
+    }
+
+    // Counts up to scope.rows_max rows from the index alone. Returns nothing if the rows are needed to tell which of
+    // them the query has returned before.
+    Result<std::optional<std::uint64_t>> count_entries(const QueryScope& scope, Range range,
+                                                       detail::Direction direction) const {
+        std::uint64_t count = 0;
+        const auto count_all = [&](auto cursor, auto is_exact) {
+            while (count < scope.rows_max && is_exact() && detail::step(cursor, direction)) ++count;
+            return cursor.status();
+        };
+        if constexpr (std::is_void_v<Row>) {
+            KVILT_TRY(count_all(entries(scope, std::move(range), at.at()), [] { return true; }));
+        } else {
+            SeenRows seen(scope.is_whole(range));
+            KVILT_TRY(
+                count_all(unseen(entries(scope, std::move(range), at.at()), seen), [&] { return seen.is_complete(); }));
+            if (!seen.is_complete()) return std::optional<std::uint64_t>();
+        }
+        if constexpr (!is_snapshot<S>) KVILT_TRY(collection->check_index(position));
+        return std::optional(count);
+    }
+
+    auto entries(const QueryScope& scope, Range&& range, ReadAtOf<BackendOf<S>> pinned) const {
+        if constexpr (one_entry)
+            return LookupCursor(*backend, scope.whole_key(), range, pinned);
         else
-            return UpgradingCursor(collections::scan_index<Index, all>(*backend, at.pin(*backend), collection->rows(),
-                                                                       placed, std::move(range)),
-                                   collection, is_snapshot<S> ? std::nullopt : std::optional(position));
+            return collections::scan_placed<all>(*backend, scope.placed_key(), std::move(range), pinned);
+    }
+
+    template <class Entries>
+    static auto unseen(Entries entries, SeenRows& seen) {
+        return UnseenEntries<Entries, Index>(std::move(entries), seen);
+    }
+
+    template <class Open>
+    auto rows_of(const QueryScope& scope, Open open_entries) const {
+        using Rows = IndexCursor<BackendOf<S>, decltype(at.pin(*backend)), decltype(open_entries(at.at())), Index>;
+        return UpgradingCursor(Rows(*backend, at.pin(*backend), collection->rows(), scope.rows_max, open_entries),
+                               collection, is_snapshot<S> ? std::nullopt : std::optional(position));
     }
 
     static std::string stored_key(Bytes cursor_key) { return std::string(cursor_key); }

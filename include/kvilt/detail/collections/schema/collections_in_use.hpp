@@ -5,6 +5,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/collections/schema/catalogue_copy.hpp>
+#include <kvilt/detail/collections/schema/reserved_ids.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/process/reentrant_mutex.hpp>
 
@@ -62,6 +63,8 @@ public:
     // because an event hook or a conversion function may open the collection too.
     KVILT_DECL detail::ReentrantMutex& upgrade_mutex(std::uint64_t number);
 
+    KVILT_DECL ReservedIds& reserved_ids(std::uint64_t number);
+
     // Stands in for compare-and-set, which a ring lacks. This works because all of a ring's nodes are in one process.
     auto& ring_mutex() noexcept { return ring_mutex_; }
 
@@ -77,6 +80,7 @@ private:
         std::vector<std::weak_ptr<const Use>> uses{};
         std::vector<std::string> opened_keys{};
         detail::ReentrantMutex upgrading{};
+        ReservedIds reserved_ids{};
     };
 
     std::mutex mutex_{};

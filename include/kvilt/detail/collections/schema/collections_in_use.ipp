@@ -44,6 +44,11 @@ KVILT_DECL detail::ReentrantMutex& CollectionsInUse::upgrade_mutex(std::uint64_t
     return collections_[number].upgrading;
 }
 
+KVILT_DECL ReservedIds& CollectionsInUse::reserved_ids(std::uint64_t number) {
+    const std::lock_guard lock(mutex_);
+    return collections_[number].reserved_ids;
+}
+
 KVILT_DECL void CollectionsInUse::note_opened(std::uint64_t number, const std::string& entry_key) {
     const std::lock_guard lock(mutex_);
     std::vector<std::string>& keys = collections_[number].opened_keys;

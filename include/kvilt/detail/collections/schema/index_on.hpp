@@ -26,6 +26,13 @@ constexpr bool is_empty(const std::optional<T>& member) noexcept {
     return !member;
 }
 
+// Whether an argument of this type always stands for a value of the field, and never for an empty optional.
+template <class Field, class Argument>
+inline constexpr bool is_never_empty = true;
+template <class T, class Argument>
+inline constexpr bool is_never_empty<std::optional<T>, Argument> =
+    std::is_same_v<Argument, T> || std::is_arithmetic_v<Argument> || std::is_convertible_v<const Argument&, Bytes>;
+
 // If `is_unique` is true, no two rows may have the same values in the indexed fields.
 template <bool is_unique, auto... members>
 struct IndexOn {
@@ -65,6 +72,15 @@ struct IndexOn {
             return []<std::size_t... n>(std::index_sequence<n...>) {
                 return std::is_same_v<typename Wanted::Fields, std::tuple<std::tuple_element_t<n, Fields>...>>;
             }(std::make_index_sequence<Wanted::size>());
+    }
+
+    // Whether query arguments of these types identify one entry. An empty optional does not, even in a unique index.
+    template <class... Named>
+    static consteval bool names_one_entry() {
+        if constexpr (is_unique && sizeof...(Named) == size)
+            return (is_never_empty<IndexedTypeOf<members>, Named> && ...);
+        else
+            return false;
     }
 
     // Appends the names and types of the fields. Returns false if one of them is not stored with the row.
