@@ -3,12 +3,21 @@ file(GLOB sources CONFIGURE_DEPENDS *.cpp engines/all.cpp engines/reference_cach
 add_library(kvilt_bench_harness OBJECT ${sources})
 target_link_libraries(kvilt_bench_harness PUBLIC kvilt::kvilt kvilt_warnings)
 
+option(KVILT_BENCH_DATABASE_ONLY "Leave all of kvilt's engines except kvilt-database out of kvilt_bench" OFF)
+if(KVILT_BENCH_DATABASE_ONLY)
+    set_property(SOURCE engines/all.cpp APPEND PROPERTY COMPILE_DEFINITIONS KVILT_BENCH_DATABASE_ONLY)
+endif()
+
 # kvilt_bench_program(<name>) links the harness and the other stores with kvilt's compositions.
 function(kvilt_bench_program name)
-    file(GLOB sources CONFIGURE_DEPENDS engines/kvilt_*.cpp)
-    list(FILTER sources EXCLUDE REGEX "_(lz4|zstd)[.]cpp$")
-    add_executable(${name} ${sources})
+    add_executable(${name} engines/kvilt_database.cpp)
     target_link_libraries(${name} PRIVATE kvilt_bench_harness)
+    if(KVILT_BENCH_DATABASE_ONLY)
+        return()
+    endif()
+    file(GLOB sources CONFIGURE_DEPENDS engines/kvilt_*.cpp)
+    list(FILTER sources EXCLUDE REGEX "_(database|lz4|zstd)[.]cpp$")
+    target_sources(${name} PRIVATE ${sources})
     foreach(component lz4 zstd)
         if(TARGET kvilt::${component})
             string(TOUPPER ${component} upper)
@@ -105,11 +114,14 @@ endif()
 
 add_test(NAME bench_kvilt_bench COMMAND kvilt_bench --entries 2000 --synced 16 --rounds 1
     --without-limits)
+set_tests_properties(bench_kvilt_bench PROPERTIES LABELS bench TIMEOUT 300)
+if(KVILT_BENCH_DATABASE_ONLY)
+    return()
+endif()
 add_test(NAME bench_kvilt_bench_by_name COMMAND kvilt_bench --engines kvilt-lsm-cached,kvilt-cache,lru,s3-fifo
     --workloads readsmallcache,readurls,scanurls,scanurlsreverse,cachetraces --entries 2000 --operations 10k --rounds 1
     --without-limits)
 add_test(NAME bench_kvilt_bench_time_slices COMMAND kvilt_bench --engines kvilt-lsm,kvilt-lsm@baseline
     --baseline $<TARGET_FILE:kvilt_bench> --time-slice-ms 4 --workloads fillrandom,readrandom --entries 20k --rounds 1
     --without-limits)
-set_tests_properties(bench_kvilt_bench bench_kvilt_bench_by_name bench_kvilt_bench_time_slices
-    PROPERTIES LABELS bench TIMEOUT 300)
+set_tests_properties(bench_kvilt_bench_by_name bench_kvilt_bench_time_slices PROPERTIES LABELS bench TIMEOUT 300)

@@ -7,8 +7,10 @@
 #include <bit>
 #include <cstdint>
 #include <cstring>
-#include <span>
+#include <functional>
+#include <optional>
 #include <string>
+#include <vector>
 
 namespace bench {
 
@@ -47,31 +49,104 @@ public:
     virtual bool pop(std::string& item) = 0;
 };
 
-struct Order {
-    std::string customer{};
-    std::uint64_t number = 0;
-    std::uint64_t invoice = 0;
-    std::uint64_t cents = 0;
+struct User {
+    std::uint64_t id = 0;
+    std::string email{};
+    std::uint64_t city = 0;
+    std::uint64_t team = 0;
+    std::uint64_t visits = 0;
     std::string note{};
+
+    bool operator==(const User&) const = default;
 };
 
-// A table of orders, whose key is the customer and the number, with an index on the invoice.
+// Totals of a query. Every row is added, so that each engine has to decode all of them.
+struct RowTotals {
+    std::uint64_t rows = 0;
+    std::uint64_t ids = 0;
+    std::uint64_t bytes = 0;
+
+    void add(std::uint64_t id, std::size_t size) noexcept {
+        ++rows;
+        ids += id;
+        bytes += size;
+    }
+    void add(const User& row) noexcept { add(row.id, row.email.size() + row.note.size()); }
+    bool operator==(const RowTotals&) const = default;
+};
+
+// A table of users with the primary key `id`, a unique index on `email`, and indexes on `city` and `team`. Only one
+// session at a time.
 class RowSession {
 public:
+    // Returns the n-th row, which stays valid until the next call.
+    using Rows = std::function<const User&(std::uint64_t n)>;
+
     RowSession() = default;
     RowSession(const RowSession&) = delete;
     RowSession& operator=(const RowSession&) = delete;
     virtual ~RowSession() = default;
 
-    virtual void insert(const Order& row) = 0;
-    // In one transaction.
-    virtual void insert_many(std::span<const Order> rows) = 0;
+    // Throws if another row has the same email.
+    virtual void insert(const User& row) = 0;
+    // Inserts `count` rows in one transaction.
+    virtual void insert_many(std::uint64_t count, const Rows& rows) = 0;
+    // Atomically sets the city of an existing row and increments its visits.
+    virtual void update(std::uint64_t id, std::uint64_t city) = 0;
 
     // These return whether there is such a row. `row` is an object that the caller uses again and again.
-    virtual bool get(const std::string& customer, std::uint64_t number, Order& row) = 0;
-    virtual bool find(std::uint64_t invoice, Order& row) = 0;
-    // Reads the rows of one customer with the numbers from `first` to `last`, in order. Returns the sum of their cents.
-    virtual std::uint64_t sum(const std::string& customer, std::uint64_t first, std::uint64_t last) = 0;
+    virtual bool get(std::uint64_t id, User& row) = 0;
+    virtual bool find(const std::string& email, User& row) = 0;
+
+    // Reads the rows with the ids from `first` to `last`, in order.
+    virtual RowTotals read_range(std::uint64_t first, std::uint64_t last) = 0;
+    virtual RowTotals read_team(std::uint64_t team) = 0;
+    virtual std::uint64_t count_city(std::uint64_t city) = 0;
+    virtual std::uint64_t count_all() = 0;
+
+    // Begins a transaction that lasts as long as the session, in which only read_team() may be called. Its snapshot is
+    // taken no later than the first read.
+    virtual void begin_reading() = 0;
+};
+
+struct Document {
+    std::uint64_t id = 0;
+    std::vector<std::string> words{};
+};
+
+// A table of documents with a multi-valued index on their words.
+class DocumentSession {
+public:
+    DocumentSession() = default;
+    DocumentSession(const DocumentSession&) = delete;
+    DocumentSession& operator=(const DocumentSession&) = delete;
+    virtual ~DocumentSession() = default;
+
+    virtual void insert(const Document& document) = 0;
+    // Both read each document once that has a word with this prefix, and add its id and its number of words to the
+    // totals. search() uses the index, and scan() reads the whole table.
+    virtual RowTotals search(const std::string& prefix) = 0;
+    virtual RowTotals scan(const std::string& prefix) = 0;
+};
+
+struct Ticket {
+    std::uint64_t id = 0;
+    std::string title{};
+};
+
+// A table of tickets, whose ids the engine assigns.
+class TicketSession {
+public:
+    TicketSession() = default;
+    TicketSession(const TicketSession&) = delete;
+    TicketSession& operator=(const TicketSession&) = delete;
+    virtual ~TicketSession() = default;
+
+    // Inserts a row and returns its id.
+    virtual std::uint64_t insert() = 0;
+    // Begins a transaction, inserts a row, calls `before_commit` and commits. Returns nothing if the commit conflicts.
+    virtual std::optional<std::uint64_t> insert_in_transaction(const std::function<void()>& before_commit) = 0;
+    virtual std::uint64_t count() = 0;
 };
 
 // Keys whose values may expire. Only one session at a time.

@@ -79,9 +79,23 @@ public:
     virtual void commit() = 0;
 };
 
+// A second, read-only instance of a store that is open for writing. It sees new commits only after refresh().
+class Secondary {
+public:
+    Secondary() = default;
+    Secondary(const Secondary&) = delete;
+    Secondary& operator=(const Secondary&) = delete;
+    virtual ~Secondary() = default;
+
+    virtual void refresh() = 0;
+    virtual bool get(Bytes key, std::string& value) = 0;
+};
+
 // See collections.hpp.
 class TransactionSession;
 class RowSession;
+class DocumentSession;
+class TicketSession;
 class ExpirySession;
 
 // An open store in a directory of its own. It must outlive its sessions.
@@ -96,9 +110,12 @@ public:
     virtual std::unique_ptr<Session> session() = 0;
     // Throws unless the description says that the engine has it. `in_order` says whether the keys will ascend.
     virtual std::unique_ptr<LoadSession> load(bool in_order);
-    // The same, and it must be opened for them: the first two for Purpose::collections, the last for Purpose::expiry.
+    virtual std::unique_ptr<Secondary> secondary();
+    // These also throw unless the store was opened for the matching purpose.
     virtual std::unique_ptr<TransactionSession> transactions();
     virtual std::unique_ptr<RowSession> rows();
+    virtual std::unique_ptr<DocumentSession> documents();
+    virtual std::unique_ptr<TicketSession> tickets();
     virtual std::unique_ptr<ExpirySession> expiry();
 
     // Returns when the engine has finished its background work, so that reads find the store as it is in the long run.
@@ -113,7 +130,7 @@ public:
 };
 
 // What a store is opened for. Some engines have stores of their own for each.
-enum class Purpose : std::uint8_t { keys, collections, expiry };
+enum class Purpose : std::uint8_t { keys, collections, rows, expiry };
 
 struct EngineOptions {
     std::string directory{}; // must exist; its content stays when the store is opened again
@@ -139,6 +156,8 @@ struct Description {
     bool threads = true; // several threads may have sessions
     bool transactions = false;
     bool rows = false;
+    bool relational = false; // maintains multi-valued indexes and assigns ids
+    bool secondaries = false;
     bool expiry = false;
     bool loads = false;
     bool durable = true;  // whether the store can be reopened

@@ -14,22 +14,13 @@
 #include <sys/sysmacros.h>
 #include <thread>
 #include <unistd.h>
+#ifdef __GLIBC__
+#include <malloc.h>
+#endif
 
 namespace bench {
 
 namespace {
-
-// Returns the number after `name` in a file of /proc, or 0 if the name is missing.
-double number_in(const char* path, const std::string& name) {
-    std::ifstream file(path);
-    for (std::string word; file >> word;)
-        if (word == name) {
-            double number = 0;
-            file >> number;
-            return number;
-        }
-    return 0;
-}
 
 // Bytes of pages that this process made dirty in the page cache, through mappings too. A page that is written again
 // before the kernel has written it back counts once, because it reaches the device once.
@@ -108,15 +99,47 @@ void run_one(MeasuredStore& store, const Workload& workload, SliceState* slices)
     std::fflush(stdout);
 }
 
-// A random fill that only prepares the store is batched for the peers, whose single puts would take minutes.
+// A fill that only prepares the store is batched for the peers, whose single puts would take minutes.
 Workload workload_to_run(const std::string& name, const Description& engine, const Options& options) {
     Workload workload = *workload_named(name);
     const bool shown = options.workloads.empty() || std::ranges::count(options.workloads, name) != 0;
     if (workload.run == work::fillrandom && !shown && !engine.ours) workload.run = work::fill_unmeasured;
+    if (workload.run == work::rows_insert && !shown && !engine.ours) workload.run = work::rows_fill_unmeasured;
     return workload;
 }
 
+// Reopens the store, because an engine may size its buffers by the limit that it finds when it opens.
+void restore_memory_limit(MeasuredStore& store, Purpose purpose) {
+    if (store.description.durable) store.close();
+#ifdef __GLIBC__
+    ::malloc_trim(0);
+#endif
+    sync_files(store.directory()); // the kernel cannot evict dirty pages
+    limit_memory_group(store.options.memory_group, store.options.memory_bytes_max);
+    if (store.description.durable) store.open(purpose);
+}
+
 } // namespace
+
+double number_in(const char* path, const std::string& name) {
+    std::ifstream file(path);
+    for (std::string word; file >> word;)
+        if (word == name) {
+            double number = 0;
+            file >> number;
+            return number;
+        }
+    return 0;
+}
+
+// A store may compact further once writes have paused, and on a busy machine it can look idle for a moment.
+void wait_until_at_rest(MeasuredStore& store) {
+    for (double before = -1; before != bytes_on_disk(store.directory());) {
+        store.engine().wait_until_idle();
+        before = bytes_on_disk(store.directory());
+        std::this_thread::sleep_for(std::chrono::seconds(3));
+    }
+}
 
 double bytes_on_disk(const std::string& directory) {
     double bytes = 0;
@@ -156,8 +179,8 @@ void execute_run(const Candidate& candidate, const Options& options) {
         const Workload workload = workload_to_run(name, candidate.description, options);
         const bool fills = &name == &options.run_workloads.front();
         if (options.fill_in_memory && !options.memory_group.empty()) {
-            sync_files(store.directory()); // the kernel cannot evict dirty pages
-            limit_memory_group(options.memory_group, fills ? std::size_t{1} << 40 : options.memory_bytes_max);
+            if (fills) limit_memory_group(options.memory_group, std::size_t{1} << 40);
+            if (&name == options.run_workloads.data() + 1) restore_memory_limit(store, workload.purpose());
         }
         if (fills && !workload.is(Trait::opens)) store.open(workload.purpose());
         try {

@@ -29,6 +29,11 @@ struct Measurements {
     double device_reads = 0;    // read requests that the device completed, including those of other processes
     double read_bytes = 0;      // bytes that this process read from the device
     double miss_ratio = 0;      // of a cache, from 0 to 1
+    double conflict_ratio = 0;  // share of the commits that conflicted, from 0 to 1
+    // Totals of the process while many stores are open.
+    double threads = 0;
+    double descriptors = 0;
+    double resident_bytes = 0;
 
     double rate() const { return seconds > 0 ? operations / seconds : 0; }
 
@@ -60,6 +65,10 @@ struct Measurements {
         visit("device_reads", self.device_reads);
         visit("read_bytes", self.read_bytes);
         visit("miss_ratio", self.miss_ratio);
+        visit("conflict_ratio", self.conflict_ratio);
+        visit("threads", self.threads);
+        visit("descriptors", self.descriptors);
+        visit("resident_bytes", self.resident_bytes);
     }
 };
 

@@ -21,7 +21,8 @@ figures are medians over the rounds.
   --value-bytes N         at least 8 (100); keys have 16 bytes, all digits
   --operations N          of reads, transactions and YCSB (as many as entries, at most a million); scans do a tenth
   --synced N              number of puts of fillsync (1000)
-  --seconds N             duration of sustained workloads (60)
+  --seconds N             duration of sustained workloads, and time limit of those that read or change an existing
+                          table, reopen it, refresh a secondary or pop after other writes (60)
   --puts-per-second N     limit the rate of sustained workloads (0: no limit)
   --rounds N              (3)
   --baseline PROGRAM      a build of this program with another version of kvilt; "kvilt-lsm@baseline" in --engines
@@ -38,7 +39,8 @@ figures are medians over the rounds.
   --memory-bytes-max N    limit for an engine's caches and buffers; with --memory-group also for the kernel's cache
   --cache-bytes-max N     size of an engine's block cache (more than the data); RocksDB then partitions its filters
   --memory-group PATH     a control group in which the engines run, limited to that many bytes: for data beyond memory
-  --fill-in-memory        lift the limit of --memory-group while a store is filled, which can take hours otherwise
+  --fill-in-memory        lift the limit of --memory-group while a store is filled, which can take hours otherwise;
+                          the store is then reopened under the limit
   --traces FILE,FILE      traces for cachetraces, with one key per line (three generated ones of --operations requests)
   --latency-every N       time every Nth operation alone (8): see below
   --timeout-seconds N     end a run after this time and report it as failed (3600)

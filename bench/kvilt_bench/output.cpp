@@ -8,6 +8,8 @@ namespace bench {
 
 namespace {
 
+constexpr std::size_t name_width = 24;
+
 std::string printed(const char* form, double number) {
     if (std::isnan(number)) return "-";
     char text[64];
@@ -31,7 +33,7 @@ std::string times(double a, const Result* peer) { return peer ? printed("%.2f", 
 
 std::string row(const Results& results, const Result& result) {
     std::string line = result.engine->name + (result.engine->warning.empty() ? "" : " (!)");
-    line.resize(std::max<std::size_t>(line.size() + 1, 20), ' ');
+    line.resize(std::max<std::size_t>(line.size() + 1, name_width), ' ');
     if (!result.failure.empty()) return line + " FAILED: " + result.failure + "\n";
     const Measurements middle = result.median();
     line += cell(printed("%.0f", result.rate()), 12);
@@ -52,6 +54,10 @@ std::string row(const Results& results, const Result& result) {
         line += printed("  heap %.2f MB", middle.heap_bytes / 1e6) +
                 printed(", reported %.2f MB", middle.cache_bytes / 1e6);
     if (middle.miss_ratio > 0) line += printed("  misses %.2f %%", middle.miss_ratio * 100);
+    if (middle.conflict_ratio > 0) line += printed("  conflicts %.0f %%", middle.conflict_ratio * 100);
+    if (middle.threads > 0)
+        line += printed("  %.0f threads", middle.threads) + printed(", %.0f descriptors", middle.descriptors) +
+                printed(", %.0f MB resident", middle.resident_bytes / 1e6);
     return line + "\n";
 }
 
@@ -139,7 +145,7 @@ std::string table(const Results& results) {
     std::string text;
     for (const std::string& workload : results.workloads()) {
         std::string head = workload;
-        head.resize(std::max<std::size_t>(head.size() + 1, 20), ' ');
+        head.resize(std::max<std::size_t>(head.size() + 1, name_width), ' ');
         text += "\n" + head + cell("ops/s", 12) + cell("p50", 10) + cell("p99", 10) + cell("p99.9", 10) +
                 cell("max", 10) + cell("reads", 8) + cell("written", 9) + cell("space", 7) + cell("memory", 11) +
                 cell("best peer", 10) + cell("RocksDB", 9) + "\n";

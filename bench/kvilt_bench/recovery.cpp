@@ -1,4 +1,4 @@
-// Workloads that open a store, after a killed process and after a clean close.
+// Workloads that open a store after a killed process, after a clean close, and as a secondary.
 #include "workload.hpp"
 #include <csignal>
 #include <stdexcept>
@@ -82,6 +82,23 @@ std::vector<Measurements> open_get_close(MeasuredStore& store) {
     });
     store.open();
     return {figures};
+}
+
+// The entries are not flushed, so the WAL is as long as it typically is in a running service.
+std::vector<Measurements> refresh_secondary(MeasuredStore& store) {
+    const auto session = store.engine().session();
+    const auto put = [&](std::uint64_t number) { session->put(Key(number).bytes(), store.values.of(number, 0)); };
+    const std::uint64_t filled = store.options.entries / 5;
+    for (std::uint64_t number = 0; number < filled; ++number) put(number);
+    const auto secondary = store.engine().secondary();
+    std::string value;
+    return {measured_after(
+        store.options, 200, [&](std::uint64_t n) { put(filled + n); },
+        [&](std::uint64_t n) {
+            secondary->refresh();
+            store.expect(secondary->get(Key(filled + n).bytes(), value) && store.values.is(value, filled + n, 0),
+                         "a key written before the refresh", filled + n);
+        })};
 }
 
 } // namespace bench::work

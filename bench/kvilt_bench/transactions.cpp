@@ -58,6 +58,13 @@ std::vector<Measurements> transactions(MeasuredStore& store) { return {transfer(
 
 std::vector<Measurements> transactions_of_four(MeasuredStore& store) { return {transfer(store, 4)}; }
 
+std::vector<Measurements> transactions_on_hot_keys(MeasuredStore& store) {
+    store.keys = 4;
+    for (std::uint64_t number = 0; number < store.keys; ++number)
+        store.engine().session()->put(Key(number).bytes(), store.values.of(number, 0));
+    return {transfer(store, 8)};
+}
+
 std::vector<Measurements> queue_push(MeasuredStore& store) {
     const auto session = store.engine().transactions();
     const std::uint64_t count = store.options.entries;
@@ -78,6 +85,25 @@ std::vector<Measurements> queue_pop(MeasuredStore& store) {
     figures.user_bytes = static_cast<double>(store.keys * sizeof store.keys);
     store.keys = 0;
     return {figures};
+}
+
+// The popped items leave tombstones at the head of the queue, which a pop should not have to skip again.
+std::vector<Measurements> queue_pop_after_writes(MeasuredStore& store) {
+    constexpr std::uint64_t times = 20;
+    const std::uint64_t popped = store.options.entries / 10;
+    const auto queue = store.engine().transactions();
+    const auto others = store.engine().session();
+    std::string item;
+    const auto pop = [&](std::uint64_t n) {
+        store.expect(queue->pop(item) && store.values.is(item, n, 0), "the first item of a queue", n);
+    };
+    for (std::uint64_t n = 0; n < popped + times; ++n) queue->push(n, store.values.of(n, 0));
+    for (std::uint64_t n = 0; n < popped; ++n) pop(n);
+    const auto write = [&](std::uint64_t version) {
+        for (std::uint64_t number = 0; number < store.options.entries / 50; ++number)
+            others->put(Key(number).bytes(), store.values.of(number, version));
+    };
+    return {measured_after(store.options, times, write, [&](std::uint64_t n) { pop(popped + n); })};
 }
 
 } // namespace bench::work

@@ -59,11 +59,20 @@ constexpr Workload all[] = {
      Trait::writes | Trait::transactions | Trait::threads},
     {"queuepush", "adds all items to a queue", 9, work::queue_push, Trait::writes | Trait::transactions},
     {"queuepop", "takes them from it, the oldest first", 9, work::queue_pop, Trait::writes | Trait::transactions},
-    {"insertrows", "inserts rows of five members, which have a key of two members and an index, in random order", 10,
-     work::rows_insert, Trait::writes | Trait::rows},
+    {"insertrows", "inserts rows of 70 bytes plus a value, with ascending ids and three indexes, one of them unique",
+     10, work::rows_insert, Trait::writes | Trait::rows},
+    {"rowsatrest", "waits until the disk space of the table stops changing", 10, work::rows_at_rest,
+     Trait::writes | Trait::rows | Trait::by_name},
     {"getrows", "reads rows at random by their keys", 10, work::rows_get, Trait::rows},
-    {"findrows", "reads rows at random by the index", 10, work::rows_find, Trait::rows},
+    {"findrows", "reads rows at random by the unique index", 10, work::rows_find, Trait::rows},
     {"rangerows", "reads 10 rows whose keys are adjacent, from a random one", 10, work::rows_range, Trait::rows},
+    {"listrows", "reads 50 scattered rows by an index", 10, work::rows_of_team, Trait::rows},
+    {"countrows", "counts a hundredth of the rows by an index", 10, work::rows_count, Trait::rows},
+    {"countallrows", "counts the whole table", 10, work::rows_count_all, Trait::rows},
+    {"updaterows", "changes an indexed and another field of random rows", 10, work::rows_update,
+     Trait::writes | Trait::rows},
+    {"insertmorerows", "continues insertrows until the table has doubled", 10, work::rows_insert_more,
+     Trait::writes | Trait::rows},
     {"insertrows100", "insertrows in transactions of 100 rows", 11, work::rows_insert_100, Trait::writes | Trait::rows},
     {"fillexpiring", "fillrandom, but every second value expires after an hour", 12, work::fill_expiring,
      Trait::writes | Trait::expiry},
@@ -84,6 +93,27 @@ constexpr Workload all[] = {
      Trait::writes | Trait::durable | Trait::by_name},
     {"cachetraces", "replays --traces with caches of 0.5 to 8 MiB: a get, and a put if it misses", 18,
      work::cache_traces, Trait::opens | Trait::in_memory | Trait::by_name},
+    {"insertrowsatonce", "insertrows with half as many rows, in one transaction", 19, work::rows_insert_at_once,
+     Trait::writes | Trait::rows},
+    {"listintransaction", "listrows in one transaction, on a table with a hundredth of the rows", 20,
+     work::rows_in_transaction, Trait::rows},
+    {"listafterputs", "the same after 0.3 unrelated puts per entry, which the transaction must not see", 20,
+     work::rows_in_old_transaction, Trait::rows},
+    {"opengetrow", "inserts a tenth of the rows; then opens the store, gets one row and closes it, 200 times", 21,
+     work::rows_open_get_close, Trait::rows},
+    {"openstores", "keeps a store of 100 rows open per 5,000 entries; counts threads, descriptors and memory", 22,
+     work::open_many_stores, Trait::rows | Trait::opens},
+    {"searchwords", "a prefix query on a multi-valued index that matches 50 rows of one word per 500 entries", 23,
+     work::search_words, Trait::relational},
+    {"scanwords", "the same query as a full scan", 23, work::scan_words, Trait::relational},
+    {"autoincrement", "20 explicit transactions that insert and last 25 ms, next to an insert every 10 ms", 24,
+     work::auto_increment, Trait::relational | Trait::threads},
+    {"transactionshot", "transactions by eight threads on a store of four keys", 25, work::transactions_on_hot_keys,
+     Trait::transactions | Trait::threads},
+    {"popafterwrites", "pops a tenth of the entries; then times single pops, each after one put per 50 entries", 26,
+     work::queue_pop_after_writes, Trait::transactions},
+    {"refresh", "puts a fifth of the entries; then refreshes a secondary after each of 200 more puts", 27,
+     work::refresh_secondary, Trait::secondaries},
 };
 
 } // namespace
@@ -99,15 +129,29 @@ MeasuredStore::MeasuredStore(const Candidate& candidate, const Options& chosen)
     : options(chosen), description(candidate.description), values(chosen.value_bytes, chosen.compressed),
       candidate_(candidate) {}
 
+EngineOptions MeasuredStore::engine_options(Purpose purpose) const {
+    return {.directory = directory(),
+            .entries = options.entries,
+            .value_bytes = options.value_bytes,
+            .memory_bytes_max = options.memory_bytes_max,
+            .cache_bytes_max = options.cache_bytes_max,
+            .compressed = options.compressed,
+            .zstd = options.zstd,
+            .purpose = purpose};
+}
+
 void MeasuredStore::open(Purpose purpose, std::size_t cache_bytes_max) {
-    engine_ = candidate_.open({.directory = directory(),
-                               .entries = options.entries,
-                               .value_bytes = options.value_bytes,
-                               .memory_bytes_max = options.memory_bytes_max,
-                               .cache_bytes_max = cache_bytes_max != 0 ? cache_bytes_max : options.cache_bytes_max,
-                               .compressed = options.compressed,
-                               .zstd = options.zstd,
-                               .purpose = purpose});
+    EngineOptions wanted = engine_options(purpose);
+    if (cache_bytes_max != 0) wanted.cache_bytes_max = cache_bytes_max;
+    engine_ = candidate_.open(wanted);
+}
+
+std::unique_ptr<Engine> MeasuredStore::open_another(const std::string& directory, Purpose purpose,
+                                                    std::size_t entries) const {
+    EngineOptions wanted = engine_options(purpose);
+    wanted.directory = directory;
+    wanted.entries = entries;
+    return candidate_.open(wanted);
 }
 
 void MeasuredStore::wrong(const char* asked, std::uint64_t number) const {

@@ -21,6 +21,8 @@ public:
 
     // A `cache_bytes_max` of 0 stands for the size in the options.
     void open(Purpose purpose = Purpose::keys, std::size_t cache_bytes_max = 0);
+    // Opens a further, independent store of the same engine in an existing directory.
+    std::unique_ptr<Engine> open_another(const std::string& directory, Purpose purpose, std::size_t entries) const;
     void close() { engine_.reset(); }
 
     const Options options;
@@ -43,23 +45,27 @@ public:
 private:
     [[noreturn]] void wrong(const char* asked, std::uint64_t number) const;
 
+    EngineOptions engine_options(Purpose purpose) const;
+
     const Candidate& candidate_;
     std::unique_ptr<Engine> engine_{};
 };
 
 // Properties of a workload; it may have several.
 enum class Trait : unsigned {
-    writes = 1,        // the store is idle before its bytes written and its disk space are measured
-    ordered = 2,       // needs an engine that keeps keys in order
-    threads = 4,       // needs an engine for several threads
-    by_name = 8,       // runs only if the user names it
-    opens = 16,        // opens the store itself
-    transactions = 32, // needs an engine with transactions
-    rows = 64,         // needs an engine with typed rows
-    expiry = 128,      // needs an engine whose values expire
-    loads = 256,       // needs an engine with a bulk load
-    durable = 512,     // needs an engine that can be reopened
-    in_memory = 1024,  // needs an engine that is empty whenever it is opened
+    writes = 1,         // the store is idle before its bytes written and its disk space are measured
+    ordered = 2,        // needs an engine that keeps keys in order
+    threads = 4,        // needs an engine for several threads
+    by_name = 8,        // runs only if the user names it
+    opens = 16,         // opens the store itself
+    transactions = 32,  // needs an engine with transactions
+    rows = 64,          // needs an engine with typed rows
+    expiry = 128,       // needs an engine whose values expire
+    loads = 256,        // needs an engine with a bulk load
+    durable = 512,      // needs an engine that can be reopened
+    in_memory = 1024,   // needs an engine that is empty whenever it is opened
+    relational = 2048,  // needs an engine with multi-valued indexes and automatic ids
+    secondaries = 4096, // needs an engine with read-only secondary instances
 };
 constexpr Trait operator|(Trait a, Trait b) {
     return static_cast<Trait>(static_cast<unsigned>(a) | static_cast<unsigned>(b));
@@ -80,16 +86,24 @@ struct Workload {
         return (engine.ordered || !is(Trait::ordered)) && (engine.threads || !is(Trait::threads)) &&
                (engine.transactions || !is(Trait::transactions)) && (engine.rows || !is(Trait::rows)) &&
                (engine.expiry || !is(Trait::expiry)) && (engine.loads || !is(Trait::loads)) &&
+               (engine.relational || !is(Trait::relational)) && (engine.secondaries || !is(Trait::secondaries)) &&
                (engine.durable || !is(Trait::durable)) && (!engine.durable || !is(Trait::in_memory));
     }
     Purpose purpose() const {
         if (is(Trait::expiry)) return Purpose::expiry;
-        return is(Trait::transactions | Trait::rows) ? Purpose::collections : Purpose::keys;
+        if (is(Trait::rows)) return Purpose::rows;
+        return is(Trait::transactions | Trait::relational) ? Purpose::collections : Purpose::keys;
     }
 };
 
 // The disk space that the files under `directory` occupy.
 double bytes_on_disk(const std::string& directory);
+
+// Returns once the engine is idle and its disk space has stopped changing.
+void wait_until_at_rest(MeasuredStore& store);
+
+// Returns the number after `name` in a file of /proc, or 0 if the name is missing.
+double number_in(const char* path, const std::string& name);
 
 // Suffix for the row of a workload's writer thread.
 inline constexpr const char* writer_suffix = "-writes";
@@ -145,9 +159,27 @@ std::vector<Measurements> queue_push(MeasuredStore&);
 std::vector<Measurements> queue_pop(MeasuredStore&);
 std::vector<Measurements> rows_insert(MeasuredStore&);
 std::vector<Measurements> rows_insert_100(MeasuredStore&);
+std::vector<Measurements> rows_fill_unmeasured(MeasuredStore&);
 std::vector<Measurements> rows_get(MeasuredStore&);
 std::vector<Measurements> rows_find(MeasuredStore&);
 std::vector<Measurements> rows_range(MeasuredStore&);
+std::vector<Measurements> rows_at_rest(MeasuredStore&);
+std::vector<Measurements> rows_of_team(MeasuredStore&);
+std::vector<Measurements> rows_count(MeasuredStore&);
+std::vector<Measurements> rows_count_all(MeasuredStore&);
+std::vector<Measurements> rows_update(MeasuredStore&);
+std::vector<Measurements> rows_insert_more(MeasuredStore&);
+std::vector<Measurements> rows_insert_at_once(MeasuredStore&);
+std::vector<Measurements> rows_in_transaction(MeasuredStore&);
+std::vector<Measurements> rows_in_old_transaction(MeasuredStore&);
+std::vector<Measurements> rows_open_get_close(MeasuredStore&);
+std::vector<Measurements> open_many_stores(MeasuredStore&);
+std::vector<Measurements> search_words(MeasuredStore&);
+std::vector<Measurements> scan_words(MeasuredStore&);
+std::vector<Measurements> auto_increment(MeasuredStore&);
+std::vector<Measurements> transactions_on_hot_keys(MeasuredStore&);
+std::vector<Measurements> queue_pop_after_writes(MeasuredStore&);
+std::vector<Measurements> refresh_secondary(MeasuredStore&);
 std::vector<Measurements> load_in_order(MeasuredStore&);
 std::vector<Measurements> load_at_random(MeasuredStore&);
 std::vector<Measurements> fill_expiring(MeasuredStore&);
@@ -167,7 +199,45 @@ Measurements measured(std::uint64_t count, std::uint64_t every, Operation operat
     return figures;
 }
 
-// The same for one long operation, which has no distribution of latencies.
+// Like measured(), but also stops after --seconds.
+template <class Operation>
+Measurements measured_within_seconds(const Options& options, std::uint64_t count, Operation operation) {
+    Histogram latencies;
+    const TickLength tick;
+    const Stopwatch watch;
+    std::uint64_t done = 0;
+    while (done < count && watch.seconds() < static_cast<double>(options.seconds)) {
+        // Reading the clock after every operation would slow down the fast ones.
+        const std::uint64_t step = std::min(count - done, std::clamp<std::uint64_t>(done / 64, 1, 256));
+        timed(step, options.latency_every, latencies, [&](std::uint64_t n) { operation(done + n); });
+        done += step;
+    }
+    Measurements figures{.operations = static_cast<double>(done), .seconds = watch.seconds()};
+    figures.take(latencies, tick.nanoseconds());
+    return figures;
+}
+
+// Calls prepare(n) and operation(n) for each n below `count`, or until --seconds have passed, and measures only the
+// operations.
+template <class Prepare, class Operation>
+Measurements measured_after(const Options& options, std::uint64_t count, Prepare prepare, Operation operation) {
+    Histogram latencies;
+    Measurements figures;
+    const Stopwatch total;
+    for (std::uint64_t n = 0; n < count && total.seconds() < static_cast<double>(options.seconds); ++n) {
+        prepare(n);
+        const Stopwatch watch;
+        operation(n);
+        const double seconds = watch.seconds();
+        figures.seconds += seconds;
+        ++figures.operations;
+        latencies.add(static_cast<std::uint64_t>(seconds * 1e9));
+    }
+    figures.take(latencies, 1);
+    return figures;
+}
+
+// Like measured(), for one long operation, which has no distribution of latencies.
 template <class Operation>
 Measurements measured_once(double operations, Operation operation) {
     const Stopwatch watch;

@@ -184,12 +184,7 @@ std::vector<Measurements> overwrite_sustained(MeasuredStore& store) {
     figures.take(latencies, tick.nanoseconds());
     figures.user_bytes = figures.operations * store.entry_bytes();
     const Stopwatch settling;
-    // A store may compact further once writes have paused, and on a busy machine it can look idle for a moment.
-    for (double before = -1; before != bytes_on_disk(store.directory());) {
-        store.engine().wait_until_idle();
-        before = bytes_on_disk(store.directory());
-        std::this_thread::sleep_for(std::chrono::seconds(3));
-    }
+    wait_until_at_rest(store);
     figures.settle_seconds = settling.seconds();
     sampler.request_stop();
     sampler.join();

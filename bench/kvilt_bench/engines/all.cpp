@@ -9,11 +9,14 @@ std::vector<Candidate> candidates() {
     const auto add = [&](std::vector<Candidate> more) {
         for (Candidate& each : more) all.push_back(std::move(each));
     };
+    add(kvilt_database_candidates());
+#ifndef KVILT_BENCH_DATABASE_ONLY
     add(kvilt_lsm_candidates());
     add(kvilt_bitcask_candidates());
     add(kvilt_memory_candidates());
     add(kvilt_cache_candidates());
     add(reference_cache_candidates());
+#endif
 #ifdef KVILT_BENCH_BOOST
     add(boost_candidates());
 #endif

@@ -19,6 +19,7 @@ inline std::size_t write_buffer_bytes(const EngineOptions& options) {
     return options.memory_bytes_max != 0 ? std::min(usual, options.memory_bytes_max / 8) : usual;
 }
 
+std::vector<Candidate> kvilt_database_candidates();
 std::vector<Candidate> kvilt_lsm_candidates();
 std::vector<Candidate> kvilt_bitcask_candidates();
 std::vector<Candidate> kvilt_memory_candidates();

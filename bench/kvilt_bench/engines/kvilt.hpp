@@ -80,7 +80,9 @@ inline bool any_thread_waits_for_device() {
 template <class Store>
 class KviltEngine : public Engine {
 public:
-    KviltEngine(const EngineOptions& options, const typename Store::Options& tuned,
+    explicit KviltEngine(Store opened) : store_(std::move(opened)) {}
+    template <class StoreOptions>
+    KviltEngine(const EngineOptions& options, const StoreOptions& tuned,
                 const kvilt::Environment& environment = kvilt::Environment::system())
         : store_(must(Store::open(options.directory, tuned, environment))) {}
     KviltEngine() = default; // for stores in memory
@@ -104,7 +106,6 @@ public:
 protected:
     Store& store() noexcept { return store_; }
 
-private:
     // Some work of the background thread appears in no figure, but it takes processor time.
     void wait_until_quiet() {
         for (kvilt::Stats before = store_.stats();;) {
@@ -119,6 +120,7 @@ private:
         }
     }
 
+private:
     Store store_;
 };
 
@@ -138,7 +140,6 @@ std::unique_ptr<Engine> open_lsm_cached(const EngineOptions&);
 std::unique_ptr<Engine> open_lsm_lz4(const EngineOptions&);
 std::unique_ptr<Engine> open_lsm_zstd(const EngineOptions&);
 std::unique_ptr<Engine> open_lsm_map(const EngineOptions&);
-std::unique_ptr<Engine> open_lsm_collections(const EngineOptions&);
 std::unique_ptr<Engine> open_lsm_expiry(const EngineOptions&);
 
 // Description of all compositions with log::Mapped and without syncs.

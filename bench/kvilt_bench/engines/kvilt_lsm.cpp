@@ -17,7 +17,6 @@ std::unique_ptr<Engine> open_compressed(const EngineOptions& options) {
 }
 
 std::unique_ptr<Engine> open_many(const EngineOptions& options) {
-    if (options.purpose == Purpose::collections) return open_lsm_collections(options);
     if (options.purpose == Purpose::expiry) return open_lsm_expiry(options);
     return options.compressed || options.zstd ? open_compressed(options) : open_lsm_many(options);
 }
@@ -34,8 +33,6 @@ std::vector<Candidate> kvilt_lsm_candidates() {
                        "memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, all options as they come; "
                        "compressed: table::Lsm<compression::Lz4, reads::Cached>, cache larger than data"),
                    .open = open_many};
-    many.description.transactions = true;
-    many.description.rows = true;
     many.description.expiry = true;
     many.description.loads = true;
     Candidate one{.description = kvilt_description("kvilt-lsm-one", "the same with threads::One; never compressed"),

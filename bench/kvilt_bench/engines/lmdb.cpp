@@ -77,18 +77,6 @@ public:
     }
 
 private:
-    // Sees the newest state while it lives. Renewing the transaction allocates nothing.
-    class ReadTransaction {
-    public:
-        explicit ReadTransaction(MDB_txn* txn) : txn_(txn) { must(::mdb_txn_renew(txn_)); }
-        ReadTransaction(const ReadTransaction&) = delete;
-        ReadTransaction& operator=(const ReadTransaction&) = delete;
-        ~ReadTransaction() { ::mdb_txn_reset(txn_); }
-
-    private:
-        MDB_txn* txn_;
-    };
-
     bool get_in(Bytes key, std::string& value) {
         MDB_val wanted = val(key);
         MDB_val found{};
@@ -120,6 +108,7 @@ public:
 
     std::unique_ptr<Session> session() override { return std::make_unique<LmdbSession>(env_, dbi_); }
     std::unique_ptr<TransactionSession> transactions() override { return lmdb::transactions(env_, dbi_); }
+    std::unique_ptr<RowSession> rows() override { return lmdb::rows(env_); }
     std::unique_ptr<ExpirySession> expiry() override { return lmdb::expiry(env_, dbi_); }
     void wait_until_idle() override {} // LMDB does no background work
 
@@ -129,6 +118,7 @@ private:
         constexpr std::size_t least = std::size_t{4} << 30;
         must(::mdb_env_set_mapsize(env_, std::max(least, 8 * options.entries * (16 + options.value_bytes))));
         must(::mdb_env_set_maxreaders(env_, 64));
+        if (options.purpose == Purpose::rows) must(::mdb_env_set_maxdbs(env_, 4));
         unsigned flags = MDB_WRITEMAP | MDB_NOSYNC | MDB_NOTLS;
         if (options.memory_bytes_max != 0) flags |= MDB_NORDAHEAD; // recommended if the data exceed memory
         must(::mdb_env_open(env_, options.directory.c_str(), flags, 0644));
@@ -149,15 +139,16 @@ std::vector<Candidate> lmdb_candidates() {
     int patch = 0;
     ::mdb_version(&major, &minor, &patch);
     return {
-        {.description = {.name = "lmdb",
-                         .version = "LMDB " + std::to_string(major) + "." + std::to_string(minor) + "." +
-                                    std::to_string(patch),
-                         .settings = "MDB_WRITEMAP, MDB_NOSYNC, MDB_NOTLS; a transaction for each put, one for each "
-                                     "batch, a renewed one for each get; never compressed",
-                         .after_kill = "every put that has returned",
-                         .after_power = "whatever reached the disk: without a sync the database may be damaged",
-                         .transactions = true,
-                         .expiry = true},
+        {.description =
+             {.name = "lmdb",
+              .version = "LMDB " + std::to_string(major) + "." + std::to_string(minor) + "." + std::to_string(patch),
+              .settings = "MDB_WRITEMAP, MDB_NOSYNC, MDB_NOTLS; a transaction for each put, one for each "
+                          "batch, a renewed one for each get; hand-written indexes with MDB_DUPSORT; never compressed",
+              .after_kill = "every put that has returned",
+              .after_power = "whatever reached the disk: without a sync the database may be damaged",
+              .transactions = true,
+              .rows = true,
+              .expiry = true},
          .open = [](const EngineOptions& options) -> std::unique_ptr<Engine> {
              return std::make_unique<Lmdb>(options);
          }}};

@@ -1,4 +1,4 @@
-// LMDB: errors, values and write transactions.
+// LMDB: errors, values and transactions.
 #pragma once
 
 #include "all.hpp"
@@ -38,6 +38,19 @@ private:
     MDB_txn* txn_ = nullptr;
 };
 
+// Sees the newest state while it lives. Renewing the transaction allocates nothing.
+class ReadTransaction {
+public:
+    explicit ReadTransaction(MDB_txn* txn) : txn_(txn) { must(::mdb_txn_renew(txn_)); }
+    ReadTransaction(const ReadTransaction&) = delete;
+    ReadTransaction& operator=(const ReadTransaction&) = delete;
+    ~ReadTransaction() { ::mdb_txn_reset(txn_); }
+
+private:
+    MDB_txn* txn_;
+};
+
+std::unique_ptr<RowSession> rows(MDB_env* env);
 std::unique_ptr<TransactionSession> transactions(MDB_env* env, MDB_dbi dbi);
 std::unique_ptr<ExpirySession> expiry(MDB_env* env, MDB_dbi dbi);
 

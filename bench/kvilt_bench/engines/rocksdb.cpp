@@ -65,6 +65,7 @@ rocksdb::Options tuned(const EngineOptions& wanted, bool blob_files = false) {
     options.level_compaction_dynamic_level_bytes = true;
     options.max_background_jobs = 2;
     options.bytes_per_sync = 1 << 20;
+    options.allow_fallocate = wanted.entries >= 1000; // or each of many tiny stores reserves 70 MB for its WAL
     options.max_open_files = -1;
     options.compaction_pri = rocksdb::kMinOverlappingRatio;
     return options;
@@ -135,32 +136,49 @@ private:
     std::array<rocksdb::Status, at_once> status_{};
 };
 
-template <class Db>
-void open_into(std::unique_ptr<Db>& db, const std::string& directory, const rocksdb::Options& options) {
-    if constexpr (requires { Db::Open(options, directory, &db); }) { // RocksDB 11
-        must(Db::Open(options, directory, &db));
-    } else {
-        Db* opened = nullptr;
-        must(Db::Open(options, directory, &opened));
-        db.reset(opened);
-    }
+// Calls open(&pointer), where the pointer is a unique_ptr since RocksDB 11 and a raw pointer before.
+template <class Open>
+std::unique_ptr<rocksdb::DB> opened_by(Open open) {
+    std::conditional_t<ROCKSDB_MAJOR >= 11, std::unique_ptr<rocksdb::DB>, rocksdb::DB*> db{};
+    must(open(&db));
+    return std::unique_ptr<rocksdb::DB>(std::move(db));
 }
+
+class RocksDbSecondary final : public Secondary {
+public:
+    explicit RocksDbSecondary(const EngineOptions& options)
+        : db_(opened_by([&](auto* db) {
+              return rocksdb::DB::OpenAsSecondary(tuned(options), options.directory, options.directory + "/secondary",
+                                                  db);
+          })) {}
+
+    void refresh() override { must(db_->TryCatchUpWithPrimary()); }
+    bool get(Bytes key, std::string& value) override { return session_.get(key, value); }
+
+private:
+    std::unique_ptr<rocksdb::DB> db_;
+    RocksDbSession session_{*db_};
+};
 
 class RocksDb final : public Engine {
 public:
-    RocksDb(const EngineOptions& options, bool blob_files) : directory_(options.directory) {
+    RocksDb(const EngineOptions& options, bool blob_files) : options_(options) {
         // Only then, because such a database keeps what it has flushed in memory, to find conflicts.
         if (options.purpose == Purpose::collections) {
             must(rocksdb::OptimisticTransactionDB::Open(tuned(options), options.directory, &transactions_));
             db_.reset(transactions_);
             return;
         }
-        open_into(db_, options.directory, tuned(options, blob_files));
+        db_ = opened_by([&](auto* db) { return rocksdb::DB::Open(tuned(options, blob_files), options.directory, db); });
     }
 
     std::unique_ptr<Session> session() override { return std::make_unique<RocksDbSession>(*db_); }
-    std::unique_ptr<LoadSession> load(bool in_order) override { return rocks::load(*db_, directory_, in_order); }
+    std::unique_ptr<LoadSession> load(bool in_order) override {
+        return rocks::load(*db_, options_.directory, in_order);
+    }
     std::unique_ptr<TransactionSession> transactions() override { return rocks::transactions(*transactions_); }
+    std::unique_ptr<RowSession> rows() override { return rocks::rows(*db_); }
+    std::unique_ptr<Secondary> secondary() override { return std::make_unique<RocksDbSecondary>(options_); }
 
     void wait_until_idle() override {
         must(db_->Flush({}));
@@ -184,7 +202,7 @@ private:
         return false;
     }
 
-    std::string directory_;
+    EngineOptions options_;
     std::unique_ptr<rocksdb::DB> db_{};
     rocksdb::OptimisticTransactionDB* transactions_ = nullptr; // the same database, if it has transactions
 };
@@ -197,10 +215,13 @@ std::vector<Candidate> rocksdb_candidates() {
         .version = "RocksDB " + rocksdb::GetRocksVersionAsString(),
         .settings = "write buffers of 64 MiB, 3 of them; Bloom filters of 10 bits; data-block hash index; block cache "
                     "larger than data; 2 background jobs; dynamic levels; no compression, or lz4 (else snappy or zstd) "
-                    "with 16 KiB blocks; with a memory limit, 1/8 of it per write buffer and 1/4 for the block cache",
+                    "with 16 KiB blocks; with a memory limit, 1/8 of it per write buffer and 1/4 for the block cache; "
+                    "hand-written indexes",
         .after_kill = "every put that has returned",
         .after_power = "a prefix of the puts that holds every synced one",
         .transactions = true,
+        .rows = true,
+        .secondaries = true,
         .loads = true};
 #ifdef KVILT_BENCH_ROCKSDB_ASSERTS
     description.warning = "this library of RocksDB was built with assertions, which make it slower: name another build "
@@ -209,7 +230,7 @@ std::vector<Candidate> rocksdb_candidates() {
     Description blob = description;
     blob.name = "rocksdb-blob";
     blob.settings = "the same with BlobDB: all values in blob files, with garbage collection";
-    blob.transactions = blob.loads = false;
+    blob.transactions = blob.rows = blob.secondaries = blob.loads = false;
     blob.by_name = true;
     return {{description, [](const EngineOptions& options) { return std::make_unique<RocksDb>(options, false); }},
             {blob, [](const EngineOptions& options) { return std::make_unique<RocksDb>(options, true); }}};

@@ -16,6 +16,7 @@ inline rocksdb::Slice slice(Bytes bytes) { return {bytes.data(), bytes.size()}; 
 inline Bytes bytes(const rocksdb::Slice& slice) { return {slice.data(), slice.size()}; }
 
 std::unique_ptr<LoadSession> load(rocksdb::DB& db, const std::string& directory, bool in_order);
+std::unique_ptr<RowSession> rows(rocksdb::DB& db);
 std::unique_ptr<TransactionSession> transactions(rocksdb::OptimisticTransactionDB& db);
 
 } // namespace bench::rocks

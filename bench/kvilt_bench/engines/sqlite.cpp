@@ -108,7 +108,9 @@ public:
     std::unique_ptr<Session> session() override { return std::make_unique<SqliteSession>(options_); }
     std::unique_ptr<LoadSession> load(bool) override { return std::make_unique<SqliteLoad>(options_); }
     std::unique_ptr<TransactionSession> transactions() override { return sqlite_transactions(options_); }
-    std::unique_ptr<RowSession> rows() override { return sqlite_rows(options_); }
+    std::unique_ptr<RowSession> rows() override { return sqlite_rows(connection_); }
+    std::unique_ptr<DocumentSession> documents() override { return sqlite_documents(options_); }
+    std::unique_ptr<TicketSession> tickets() override { return sqlite_tickets(options_); }
     std::unique_ptr<ExpirySession> expiry() override { return sqlite_expiry(options_); }
 
     void wait_until_idle() override { connection_.run("PRAGMA wal_checkpoint(TRUNCATE)"); }
@@ -137,12 +139,14 @@ std::vector<Candidate> sqlite_candidates() {
     Description description{
         .name = "sqlite",
         .version = std::string("SQLite ") + sqlite3_libversion(),
-        .settings = "WITHOUT ROWID, write-ahead log, synchronous=NORMAL (FULL where a put is synced), a connection and "
+        .settings = "WITHOUT ROWID for raw keys, write-ahead log, synchronous=NORMAL (FULL where a put is synced), a "
+                    "connection and "
                     "prepared statements a thread, cache and map larger than data, checkpoint at 64 MiB of log",
         .after_kill = "every put that has returned",
         .after_power = "a prefix of the puts that holds every synced one",
         .transactions = true,
         .rows = true,
+        .relational = true,
         .expiry = true,
         .loads = true};
     return {{std::move(description), [](const EngineOptions& options) -> std::unique_ptr<Engine> {

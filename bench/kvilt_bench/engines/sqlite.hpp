@@ -70,11 +70,18 @@ private:
                 "ROWID");
             run("CREATE INDEX IF NOT EXISTS by_deadline ON expiring(deadline) WHERE deadline IS NOT NULL");
         }
+        if (options.purpose == Purpose::rows) {
+            run("CREATE TABLE IF NOT EXISTS users(id INTEGER PRIMARY KEY, email TEXT, city INTEGER, team INTEGER, "
+                "visits INTEGER, note BLOB)");
+            run("CREATE UNIQUE INDEX IF NOT EXISTS by_email ON users(email)");
+            run("CREATE INDEX IF NOT EXISTS by_city ON users(city)");
+            run("CREATE INDEX IF NOT EXISTS by_team ON users(team)");
+        }
         if (options.purpose != Purpose::collections) return;
         run("CREATE TABLE IF NOT EXISTS queue(number INTEGER PRIMARY KEY, item BLOB)");
-        run("CREATE TABLE IF NOT EXISTS orders(customer TEXT, number INTEGER, invoice INTEGER, cents INTEGER, "
-            "note BLOB, PRIMARY KEY(customer, number)) WITHOUT ROWID");
-        run("CREATE INDEX IF NOT EXISTS by_invoice ON orders(invoice)");
+        run("CREATE TABLE IF NOT EXISTS documents(id INTEGER PRIMARY KEY, words TEXT)");
+        run("CREATE TABLE IF NOT EXISTS words(word TEXT, document INTEGER, PRIMARY KEY(word, document)) WITHOUT ROWID");
+        run("CREATE TABLE IF NOT EXISTS tickets(id INTEGER PRIMARY KEY AUTOINCREMENT, title TEXT)");
     }
 
     sqlite3* handle_ = nullptr;
@@ -134,9 +141,11 @@ private:
     sqlite3_stmt* statement_ = nullptr;
 };
 
+std::unique_ptr<RowSession> sqlite_rows(const Connection& connection);
 // With a connection of their own.
 std::unique_ptr<TransactionSession> sqlite_transactions(const EngineOptions& options);
-std::unique_ptr<RowSession> sqlite_rows(const EngineOptions& options);
+std::unique_ptr<DocumentSession> sqlite_documents(const EngineOptions& options);
+std::unique_ptr<TicketSession> sqlite_tickets(const EngineOptions& options);
 std::unique_ptr<ExpirySession> sqlite_expiry(const EngineOptions& options);
 
 } // namespace bench

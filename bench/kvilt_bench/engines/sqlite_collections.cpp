@@ -1,4 +1,4 @@
-// Transactions, a queue and a table of SQLite.
+// Transactions, a queue and tables of SQLite.
 #include "../collections.hpp"
 #include "sqlite.hpp"
 
@@ -68,58 +68,145 @@ private:
     std::string second_{};
 };
 
+// Prepares the statement on first use, so that a program that reads one row does not pay for the others.
+class LazyStatement {
+public:
+    LazyStatement(const Connection& connection, const char* text) : connection_(connection), text_(text) {}
+
+    Statement& operator*() { return prepared_ ? *prepared_ : prepared_.emplace(connection_, text_); }
+    Statement* operator->() { return &**this; }
+
+private:
+    const Connection& connection_;
+    const char* text_;
+    std::optional<Statement> prepared_{};
+};
+
+std::uint64_t number_from(Statement& statement) {
+    std::uint64_t number = 0;
+    statement.run([&] { number = statement.number(0); });
+    return number;
+}
+
 class SqliteRows final : public RowSession {
 public:
-    explicit SqliteRows(const EngineOptions& options) : connection_(options) {}
-
-    void insert(const Order& row) override {
-        insert_.bind_text(1, row.customer).bind(2, row.number).bind(3, row.invoice).bind(4, row.cents);
-        insert_.bind(5, Bytes(row.note)).run();
-    }
-    void insert_many(std::span<const Order> rows) override {
-        transaction_.run([&] {
-            for (const Order& row : rows) insert(row);
-        });
+    explicit SqliteRows(const Connection& connection) : connection_(connection) {}
+    ~SqliteRows() override {
+        if (reading_) sqlite3_exec(connection_.handle(), "ROLLBACK", nullptr, nullptr, nullptr);
     }
 
-    bool get(const std::string& customer, std::uint64_t number, Order& row) override {
-        return read(get_.bind_text(1, customer).bind(2, number), row);
+    void insert(const User& row) override {
+        insert_->bind(1, row.id).bind_text(2, row.email).bind(3, row.city).bind(4, row.team).bind(5, row.visits);
+        insert_->bind(6, Bytes(row.note)).run();
     }
-    bool find(std::uint64_t invoice, Order& row) override { return read(find_.bind(1, invoice), row); }
-    std::uint64_t sum(const std::string& customer, std::uint64_t first, std::uint64_t last) override {
-        std::uint64_t cents = 0;
-        range_.bind_text(1, customer).bind(2, first).bind(3, last).run([&] {
-            set(row_, range_);
-            cents += row_.cents;
+    void insert_many(std::uint64_t count, const Rows& rows) override {
+        if (!transaction_) transaction_.emplace(connection_);
+        transaction_->run([&] {
+            for (std::uint64_t n = 0; n < count; ++n) insert(rows(n));
         });
-        return cents;
+    }
+    void update(std::uint64_t id, std::uint64_t city) override { update_->bind(1, id).bind(2, city).run(); }
+
+    bool get(std::uint64_t id, User& row) override { return read(get_->bind(1, id), row).rows == 1; }
+    bool find(const std::string& email, User& row) override { return read(find_->bind_text(1, email), row).rows == 1; }
+
+    RowTotals read_range(std::uint64_t first, std::uint64_t last) override {
+        return read(range_->bind(1, first).bind(2, last), row_);
+    }
+    RowTotals read_team(std::uint64_t team) override { return read(team_->bind(1, team), row_); }
+    std::uint64_t count_city(std::uint64_t city) override { return number_from(count_city_->bind(1, city)); }
+    std::uint64_t count_all() override { return number_from(*count_all_); }
+
+    void begin_reading() override {
+        connection_.run("BEGIN");
+        reading_ = true;
     }
 
 private:
-    static void set(Order& row, Statement& from) {
-        row.customer.assign(from.column(0));
-        row.number = from.number(1);
-        row.invoice = from.number(2);
-        row.cents = from.number(3);
-        row.note.assign(from.column(4));
-    }
-    static bool read(Statement& statement, Order& row) {
-        bool found = false;
-        statement.run([&] {
-            set(row, statement);
-            found = true;
+    // Reads each row of the result into `row`.
+    static RowTotals read(Statement& from, User& row) {
+        RowTotals sum;
+        from.run([&] {
+            row.id = from.number(0);
+            row.email.assign(from.column(1));
+            row.city = from.number(2);
+            row.team = from.number(3);
+            row.visits = from.number(4);
+            row.note.assign(from.column(5));
+            sum.add(row);
         });
-        return found;
+        return sum;
+    }
+
+    const Connection& connection_;
+    std::optional<SqlTransaction> transaction_{};
+    LazyStatement insert_{connection_, "INSERT INTO users VALUES(?1, ?2, ?3, ?4, ?5, ?6)"};
+    LazyStatement update_{connection_, "UPDATE users SET city = ?2, visits = visits + 1 WHERE id = ?1"};
+    LazyStatement get_{connection_, "SELECT * FROM users WHERE id = ?1"};
+    LazyStatement find_{connection_, "SELECT * FROM users WHERE email = ?1"};
+    LazyStatement range_{connection_, "SELECT * FROM users WHERE id BETWEEN ?1 AND ?2 ORDER BY id"};
+    LazyStatement team_{connection_, "SELECT * FROM users WHERE team = ?1"};
+    LazyStatement count_city_{connection_, "SELECT count(*) FROM users WHERE city = ?1"};
+    LazyStatement count_all_{connection_, "SELECT count(*) FROM users"};
+    User row_{};
+    bool reading_ = false;
+};
+
+// A document holds its words as one text, each after a space. A second table serves as the multi-valued index.
+class SqliteDocuments final : public DocumentSession {
+public:
+    explicit SqliteDocuments(const EngineOptions& options) : connection_(options) {}
+
+    void insert(const Document& document) override {
+        transaction_.run([&] {
+            std::string text;
+            for (const std::string& word : document.words) {
+                text.append(" ").append(word);
+                insert_word_.bind_text(1, word).bind(2, document.id).run();
+            }
+            insert_.bind(1, document.id).bind_text(2, text).run();
+        });
+    }
+    RowTotals search(const std::string& prefix) override { return read(search_.bind_text(1, prefix)); }
+    RowTotals scan(const std::string& prefix) override { return read(scan_.bind_text(1, prefix)); }
+
+private:
+    static RowTotals read(Statement& from) {
+        RowTotals sum;
+        from.run([&] { sum.add(from.number(0), static_cast<std::size_t>(std::ranges::count(from.column(1), ' '))); });
+        return sum;
     }
 
     Connection connection_;
     SqlTransaction transaction_{connection_};
-    Statement insert_{connection_, "INSERT INTO orders VALUES(?1, ?2, ?3, ?4, ?5)"};
-    Statement get_{connection_, "SELECT * FROM orders WHERE customer = ?1 AND number = ?2"};
-    Statement find_{connection_, "SELECT * FROM orders WHERE invoice = ?1 LIMIT 1"};
-    Statement range_{connection_,
-                     "SELECT * FROM orders WHERE customer = ?1 AND number BETWEEN ?2 AND ?3 ORDER BY number"};
-    Order row_{};
+    Statement insert_{connection_, "INSERT INTO documents VALUES(?1, ?2)"};
+    Statement insert_word_{connection_, "INSERT OR IGNORE INTO words VALUES(?1, ?2)"};
+    Statement search_{connection_, "SELECT * FROM documents WHERE id IN "
+                                   "(SELECT document FROM words WHERE word >= ?1 AND word < ?1 || char(1114111))"};
+    Statement scan_{connection_, "SELECT * FROM documents WHERE instr(words, ' ' || ?1)"};
+};
+
+// A transaction never conflicts, because other writers wait until it ends.
+class SqliteTickets final : public TicketSession {
+public:
+    explicit SqliteTickets(const EngineOptions& options) : connection_(options) {}
+
+    std::uint64_t insert() override { return number_from(insert_); }
+    std::optional<std::uint64_t> insert_in_transaction(const std::function<void()>& before_commit) override {
+        std::uint64_t id = 0;
+        transaction_.run([&] {
+            id = insert();
+            before_commit();
+        });
+        return id;
+    }
+    std::uint64_t count() override { return number_from(count_); }
+
+private:
+    Connection connection_;
+    SqlTransaction transaction_{connection_};
+    Statement insert_{connection_, "INSERT INTO tickets(title) VALUES('title') RETURNING id"};
+    Statement count_{connection_, "SELECT count(*) FROM tickets"};
 };
 
 } // namespace
@@ -128,6 +215,16 @@ std::unique_ptr<TransactionSession> sqlite_transactions(const EngineOptions& opt
     return std::make_unique<SqliteTransactions>(options);
 }
 
-std::unique_ptr<RowSession> sqlite_rows(const EngineOptions& options) { return std::make_unique<SqliteRows>(options); }
+std::unique_ptr<RowSession> sqlite_rows(const Connection& connection) {
+    return std::make_unique<SqliteRows>(connection);
+}
+
+std::unique_ptr<DocumentSession> sqlite_documents(const EngineOptions& options) {
+    return std::make_unique<SqliteDocuments>(options);
+}
+
+std::unique_ptr<TicketSession> sqlite_tickets(const EngineOptions& options) {
+    return std::make_unique<SqliteTickets>(options);
+}
 
 } // namespace bench
