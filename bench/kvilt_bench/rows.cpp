@@ -253,7 +253,7 @@ std::vector<Measurements> rows_open_get_close(MeasuredStore& store) {
 }
 
 std::vector<Measurements> open_many_stores(MeasuredStore& store) {
-    constexpr std::uint64_t rows = 100;
+    constexpr std::uint64_t rows = 1000;
     raise_descriptor_limit();
     Users users(store, rows);
     std::vector<std::unique_ptr<Engine>> engines;

@@ -101,7 +101,7 @@ constexpr Workload all[] = {
      work::rows_in_old_transaction, Trait::rows},
     {"opengetrow", "inserts a tenth of the rows; then opens the store, gets one row and closes it, 200 times", 21,
      work::rows_open_get_close, Trait::rows},
-    {"openstores", "keeps a store of 100 rows open per 5,000 entries; counts threads, descriptors and memory", 22,
+    {"openstores", "keeps a store of 1000 rows open per 5000 entries; counts threads, descriptors and memory", 22,
      work::open_many_stores, Trait::rows | Trait::opens},
     {"searchwords", "a prefix query on a multi-valued index that matches 50 rows of one word per 500 entries", 23,
      work::search_words, Trait::relational},
