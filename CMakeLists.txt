@@ -188,11 +188,19 @@ if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
     if(KVILT_BUILD_TESTS) # Release builds are for benchmarks
         target_compile_definitions(kvilt_warnings INTERFACE $<$<NOT:$<CONFIG:Release>>:KVILT_ENABLE_ASSERTS>)
     endif()
-    # By default, g++ runs its garbage collector once the heap reaches 128 MiB, which frees little and takes an eighth
-    # of the compile time. The second parameter keeps the peak memory of the largest units close to their live data.
-    cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
-    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND memory_mib GREATER_EQUAL 16000)
-        target_compile_options(kvilt_warnings INTERFACE --param=ggc-min-heapsize=3000000 --param=ggc-min-expand=40)
+    # g++ collects garbage when its heap exceeds ggc-min-heapsize (in KiB), or the live data if that is larger, by
+    # ggc-min-expand percent. The defaults collect from 256 MiB on, which frees little and takes an eighth of the
+    # compile time, and then let the heap grow to twice the live data.
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+        # The README's commands promise that no process needs 2 GB. Their large targets set KVILT_SMALL_HEAP.
+        set(small_heap --param=ggc-min-heapsize=1200000 --param=ggc-min-expand=20)
+        set(large_heap)
+        cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
+        if(memory_mib GREATER_EQUAL 16000)
+            set(large_heap --param=ggc-min-heapsize=3000000 --param=ggc-min-expand=40)
+        endif()
+        target_compile_options(kvilt_warnings INTERFACE
+            "$<IF:$<BOOL:$<TARGET_PROPERTY:KVILT_SMALL_HEAP>>,${small_heap},${large_heap}>")
     endif()
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU") # inlining std::move and std::forward removes 5% of the emitted functions
         target_compile_options(kvilt_warnings INTERFACE -ffold-simple-inlines)

@@ -84,8 +84,10 @@ option(KVILT_BUILD_DEMO "Build examples/package_index" ON)
 if(KVILT_BUILD_DEMO)
     file(GLOB sources CONFIGURE_DEPENDS package_index/*.cpp)
     kvilt_example(package_index demo ${sources})
-    if(KVILT_BUILD_TESTS) # on its own, the demo builds faster as separate files on several cores
-        set_target_properties(example_package_index PROPERTIES UNITY_BUILD ${KVILT_TESTS_TOGETHER})
+    set_target_properties(example_package_index PROPERTIES UNITY_BUILD ${KVILT_TESTS_TOGETHER})
+    if(NOT KVILT_BUILD_TESTS) # the README's command: two units, which compile in parallel and stay below 2 GB each
+        set_source_files_properties(package_index/ring.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+        set_target_properties(example_package_index PROPERTIES KVILT_SMALL_HEAP ON)
     endif()
     target_compile_options(example_package_index PRIVATE ${KVILT_LONG_TEST_OPTIONS})
     add_custom_target(demo
