@@ -621,7 +621,7 @@ private:
         for (CatalogueSchema& schema : entry.schemas)
             if (bug_ == Bug::forgets_schemas) schema.state = SchemaState::retired;
         if (bug_ == Bug::forgets_migrations && entry.stage().first != 0) {
-            std::erase_if(entry.schemas, [](const CatalogueSchema& schema) { return schema.migration != 0; });
+            kvilt::erase_where(entry.schemas, [](const CatalogueSchema& schema) { return schema.migration != 0; });
             if (entry.schemas.empty()) return;
         }
         const CatalogueEntry right = stored.entry;

@@ -168,7 +168,7 @@ struct Runs {
         for (std::size_t run = 0; run < count; ++run) tables.push_back(std::make_unique<MergedTable>(keys, run, count));
     }
     kvilt::detail::Merge<MergedTable::Cursor> merge() const {
-        std::vector<MergedTable::Cursor> cursors;
+        kvilt::detail::LeanVector<MergedTable::Cursor> cursors;
         for (const auto& table : tables) cursors.emplace_back(*table->reader);
         return kvilt::detail::Merge<MergedTable::Cursor>(std::move(cursors));
     }

@@ -52,11 +52,12 @@ kvilt::Result<std::vector<Collection>> Collection::all_of(const StoreReader& sto
         one.prefix = catalogue::rows_of(entry);
         if (catalogue::has_sequence_note(entry)) one.sequence_key = catalogue::sequence_key(entry.number);
         one.is_migrating = entry.staging != 0;
-        std::erase_if(entry.schemas,
-                      [](const auto& schema) { return schema.state == catalogue::SchemaState::retired; });
+        kvilt::erase_where(entry.schemas,
+                           [](const auto& schema) { return schema.state == catalogue::SchemaState::retired; });
         if (entry.schemas.empty()) return catalogue::damaged_catalogue();
-        const auto newest = std::find_if(entry.schemas.rbegin(), entry.schemas.rend(),
-                                         [&](const auto& schema) { return schema.stage() == entry.stage(); });
+        const auto newest =
+            std::find_if(std::reverse_iterator(entry.schemas.end()), std::reverse_iterator(entry.schemas.begin()),
+                         [&](const auto& schema) { return schema.stage() == entry.stage(); });
         std::rotate(newest.base() - 1, newest.base(), entry.schemas.end());
         one.value = entry.schemas.back().shape;
         for (const catalogue::CatalogueSchema& schema : entry.schemas) {

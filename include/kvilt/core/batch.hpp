@@ -8,6 +8,7 @@
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/fence.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 
@@ -153,7 +154,7 @@ public:
 
     // Allows the batch to commit only while `fence` holds. Keeps the fence alive until clear().
     KVILT_DECL void require(const detail::Fence& fence);
-    const std::vector<std::shared_ptr<const detail::Fence>>& fences() const noexcept { return fences_; }
+    const detail::LeanVector<std::shared_ptr<const detail::Fence>>& fences() const noexcept { return fences_; }
 
     // Called by the engine with its writer lock held.
     Result<void> check_fences() const {
@@ -230,7 +231,7 @@ private:
     bool has_row_key_ = false; // put() or erase() was given a key reserved for collections
     bool mixes_stores_ = false;
     const void* maps_of_ = nullptr; // the store whose collections the batch writes to
-    std::vector<std::shared_ptr<const detail::Fence>> fences_{};
+    detail::LeanVector<std::shared_ptr<const detail::Fence>> fences_{};
     std::shared_ptr<const Error> refusal_{};
     detail::BatchCompletion completion_ = nullptr;
 };

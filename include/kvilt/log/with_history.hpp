@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/log/history_files.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
@@ -99,7 +100,7 @@ public:
     // Does the work of Base::remove_freed(), and also truncates the files that were moved to the history, to release
     // the unused space at their ends.
     void remove_freed() {
-        std::vector<std::shared_ptr<Segment>> freed;
+        kvilt::detail::LeanVector<std::shared_ptr<Segment>> freed;
         {
             const std::lock_guard lock(freed_mutex_);
             freed.swap(freed_);
@@ -166,7 +167,7 @@ private:
 
     HistoryFiles<Threads> history_;
     typename Threads::Mutex freed_mutex_{};
-    std::vector<std::shared_ptr<Segment>> freed_{}; // segments waiting for remove_freed()
+    kvilt::detail::LeanVector<std::shared_ptr<Segment>> freed_{}; // segments waiting for remove_freed()
 };
 
 } // namespace detail

@@ -4,6 +4,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/table/filter.hpp>
 
@@ -137,7 +138,7 @@ struct Locator {
             return bytes;
         }
 
-        std::vector<Key> keys_;
+        kvilt::detail::LeanVector<Key> keys_;
     };
 
     /// Reads a serialized locator.

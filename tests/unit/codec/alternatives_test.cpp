@@ -22,7 +22,8 @@ using Matcher = typed::AlternativeMatcher;
 using Places = std::vector<std::size_t>;
 
 Places match(const std::vector<Alternative>& old, const std::vector<Alternative>& now) {
-    return Matcher::match(old, now);
+    const auto places = Matcher::match(old, now);
+    return {places.begin(), places.end()};
 }
 
 // All lists of up to three alternatives with different names.

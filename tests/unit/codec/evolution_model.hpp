@@ -188,7 +188,8 @@ inline std::vector<std::size_t> alternatives(const Type& old, const Type& now) {
     std::vector<std::string> after;
     const auto places =
         kvilt::typed::AlternativeMatcher::match(alternatives_of(old, before), alternatives_of(now, after));
-    return *std::max_element(places.begin(), places.end()) < after.size() ? places : std::vector<std::size_t>();
+    if (*std::max_element(places.begin(), places.end()) >= after.size()) return {};
+    return {places.begin(), places.end()};
 }
 
 inline std::size_t place_of(const Type& now, const std::string& name) {

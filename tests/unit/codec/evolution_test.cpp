@@ -197,7 +197,7 @@ void evolve(Random& random, Type& type) {
 
 // Also the defaults of the structs, in the order of their texts.
 void describe(Random& random, Type& type, std::vector<const Type*> around,
-              std::vector<std::vector<std::string>>& defaults) {
+              kvilt::detail::LeanVector<std::vector<std::string>>& defaults) {
     if (type.kind == Kind::structure) {
         type.defaults.clear();
         const Place place(type, around);
@@ -212,7 +212,7 @@ void describe(Random& random, Type& type, std::vector<const Type*> around,
     for (Type& part : type.parts) describe(random, part, around, defaults);
 }
 
-typed::SchemaTree tree_of(const std::string& shape, std::vector<std::vector<std::string>> defaults = {}) {
+typed::SchemaTree tree_of(const std::string& shape, kvilt::detail::LeanVector<std::vector<std::string>> defaults = {}) {
     auto tree = typed::SchemaTree::parse(shape);
     REQUIRE_MESSAGE(tree.has_value(), shape);
     tree->set_defaults(std::move(defaults));
@@ -232,8 +232,8 @@ struct Counts {
 };
 
 // Reads values of one generation of a type as another.
-void compare(Random& random, const Type& old, const Type& now, const std::vector<std::vector<std::string>>& defaults,
-             Counts& counts) {
+void compare(Random& random, const Type& old, const Type& now,
+             const kvilt::detail::LeanVector<std::vector<std::string>>& defaults, Counts& counts) {
     CAPTURE(model::shape_of(old));
     CAPTURE(model::shape_of(now));
     const auto translation =
@@ -271,7 +271,7 @@ TEST_CASE("random values of random types follow the schema evolution rules acros
             generations.push_back(type);
             evolve(random, type);
         }
-        std::vector<std::vector<std::string>> defaults;
+        kvilt::detail::LeanVector<std::vector<std::string>> defaults;
         describe(random, type, {}, defaults);
         for (const Type& old : generations) compare(random, old, type, defaults, counts);
     }
@@ -357,7 +357,7 @@ TEST_CASE("corrupt schemas and values are rejected or read safely") {
     std::size_t read = 0;
     for (std::size_t n = from_environment("KVILT_EVOLUTIONS", 20'000) / 10; n > 0; --n) {
         Type type = make_type(random, 4, {});
-        std::vector<std::vector<std::string>> defaults;
+        kvilt::detail::LeanVector<std::vector<std::string>> defaults;
         describe(random, type, {}, defaults);
         std::string shape = model::shape_of(type);
         const std::string bytes = encoded(type, make_value(random, Place(type), 0));

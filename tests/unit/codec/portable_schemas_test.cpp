@@ -13,7 +13,7 @@ template <class Enum>
 std::string enumerators_of() {
     const auto type = typed::describe_value_type<Enum>();
     std::string text;
-    for (const auto& one : type.enums.at(0).enumerators)
+    for (const auto& one : type.enums.front().enumerators)
         text += one.name + '=' + std::to_string(static_cast<std::int64_t>(one.number)) + ' ';
     return text;
 }
@@ -41,7 +41,7 @@ TEST_CASE("enumerators are found within the documented range") {
     CHECK(enumerators_of<Huge>() == "top=-9223372036854775808 ");
     CHECK(enumerators_of<Outer<std::pair<int, int>, '>'>::Inner>() == "two=2 minus=-1 ");
     CHECK(enumerators_of<std::errc>() == "");
-    CHECK(typed::describe_value_type<Ranged>().enums.at(0).name.ends_with("Ranged"));
+    CHECK(typed::describe_value_type<Ranged>().enums.front().name.ends_with("Ranged"));
 }
 
 TEST_CASE("types that differ between platforms have one schema or cannot be stored") {

@@ -103,7 +103,8 @@ struct Sources {
 
     template <class Source>
     kvilt::detail::Merge<Source> merge() const {
-        std::vector<Source> sources(each.begin(), each.end());
+        kvilt::detail::LeanVector<Source> sources;
+        for (const auto& items : each) sources.emplace_back(items);
         return kvilt::detail::Merge<Source>(std::move(sources));
     }
 };
@@ -178,9 +179,9 @@ TEST_CASE("an error in one source ends the merge and a new seek restarts it") {
     std::mt19937_64 random(7);
     Sources sources(random, 3);
     for (auto& items : sources.each) items = {{"a", 1, 0}, {"b", 1, 0}, {"c", 1, 0}};
-    std::vector<VectorSource> broken;
+    kvilt::detail::LeanVector<VectorSource> broken;
     broken.emplace_back(sources.each[0]);
-    broken.emplace_back(sources.each[1], 1); // fails to read its "b"
+    broken.emplace_back(sources.each[1], 1u); // fails to read its "b"
     broken.emplace_back(sources.each[2]);
     kvilt::detail::Merge<VectorSource> merge(std::move(broken));
     std::size_t seen = 0;

@@ -26,6 +26,7 @@
 
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/process/thread_number.hpp>
 
@@ -330,7 +331,7 @@ public:
     /// Frees all retired objects that no pin protects. The `free` functions run on the calling thread and may retire
     /// more objects.
     void collect() {
-        std::vector<Retired> ready;
+        detail::LeanVector<Retired> ready;
         {
             const std::lock_guard lock(mutex_);
             if (retired_.empty()) return;
@@ -390,7 +391,7 @@ private:
     detail::ShortPins<Threads> short_pins_;
     mutable typename Threads::Mutex mutex_;
     std::vector<ReclaimEpoch> long_pins_;
-    std::vector<Retired> retired_;
+    detail::LeanVector<Retired> retired_;
 };
 
 /// @cond

@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/storage/record.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/search.hpp>
 
@@ -92,7 +93,7 @@ private:
     KVILT_DECL static void drop_first(std::vector<Sequence>& sequences, Sequence first_reader) noexcept;
 
     std::vector<RangeTombstone> elements_{};
-    std::vector<Piece> pieces_{}; // ascending
+    detail::LeanVector<Piece> pieces_{}; // ascending
 };
 
 /// A shared set of range tombstones. A null pointer represents the empty set.

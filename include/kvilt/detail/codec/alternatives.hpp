@@ -8,6 +8,7 @@
 #pragma once
 
 #include <kvilt/detail/codec/schema_writers.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -42,7 +43,7 @@ public:
     static constexpr std::size_t ambiguous = lost - 1;
 
     // Returns each old alternative's index in the new variant, or `lost` or `ambiguous`. No index occurs twice.
-    static std::vector<std::size_t> match(std::span<const Alternative> old, std::span<const Alternative> now) {
+    static detail::LeanVector<std::size_t> match(std::span<const Alternative> old, std::span<const Alternative> now) {
         return AlternativeMatcher(old, now).run();
     }
 
@@ -61,13 +62,13 @@ public:
 
 private:
     AlternativeMatcher(std::span<const Alternative> old, std::span<const Alternative> now)
-        : old_(old), now_(now), places_(old.size(), lost) {}
+        : old_(old), now_(now), places_(old.size()) {}
 
-    std::vector<std::size_t> run() {
+    detail::LeanVector<std::size_t> run() {
         const bool same_size = old_.size() == now_.size();
         const bool unchanged = same_size && all([&](std::size_t n) { return is_unchanged(n, n); });
         for (std::size_t n = 0; n < old_.size(); ++n) places_[n] = unchanged ? n : by_identity(n);
-        const std::vector<std::size_t> identified = places_;
+        const detail::LeanVector<std::size_t> identified = places_;
         for (std::size_t n = 0; n < old_.size(); ++n)
             if (identified[n] == lost) places_[n] = by_elimination(n, identified);
         for (std::size_t& place : places_)
@@ -108,19 +109,19 @@ private:
     // int>, is matched only if all of its occurrences have kept their positions.
     std::size_t by_identity(std::size_t n) const {
         const auto places_in = [&](std::span<const Alternative> list) {
-            std::vector<std::size_t> places;
+            detail::LeanVector<std::size_t> places;
             for (std::size_t place = 0; place < list.size(); ++place)
                 if (is_same_type(old_[n], list[place])) places.push_back(place);
             return places;
         };
-        const std::vector<std::size_t> before = places_in(old_);
-        const std::vector<std::size_t> after = places_in(now_);
+        const detail::LeanVector<std::size_t> before = places_in(old_);
+        const detail::LeanVector<std::size_t> after = places_in(now_);
         if (after.empty()) return lost;
         if (before.size() == 1 && after.size() == 1) return after[0];
         return before == after && is_anonymous(old_[n]) ? n : lost;
     }
 
-    std::size_t by_elimination(std::size_t n, const std::vector<std::size_t>& identified) const {
+    std::size_t by_elimination(std::size_t n, const detail::LeanVector<std::size_t>& identified) const {
         const auto is_free = [&](std::size_t place) {
             return place < now_.size() && std::find(identified.begin(), identified.end(), place) == identified.end();
         };
@@ -175,23 +176,23 @@ private:
     // Whether every field name in the schema `of`, at any depth, also occurs in the schema `shape`. If `of` has no
     // fields, returns whether the two schemas are of the same kind.
     static bool has_all_fields(std::string_view shape, std::string_view of) {
-        const std::vector<std::string_view> wanted = fields_of(of);
+        const detail::LeanVector<std::string_view> wanted = fields_of(of);
         if (wanted.empty()) return shape.substr(0, 1) == of.substr(0, 1);
-        const std::vector<std::string_view> fields = fields_of(shape);
+        const detail::LeanVector<std::string_view> fields = fields_of(shape);
         return std::all_of(wanted.begin(), wanted.end(), [&](std::string_view field) {
             return std::find(fields.begin(), fields.end(), field) != fields.end();
         });
     }
 
     static bool keeps_a_field(std::string_view shape, std::string_view of) {
-        const std::vector<std::string_view> wanted = fields_of(of);
-        const std::vector<std::string_view> fields = fields_of(shape);
+        const detail::LeanVector<std::string_view> wanted = fields_of(of);
+        const detail::LeanVector<std::string_view> fields = fields_of(shape);
         return wanted.empty() ||
                std::find_first_of(wanted.begin(), wanted.end(), fields.begin(), fields.end()) != wanted.end();
     }
 
-    static std::vector<std::string_view> fields_of(std::string_view shape) {
-        std::vector<std::string_view> fields;
+    static detail::LeanVector<std::string_view> fields_of(std::string_view shape) {
+        detail::LeanVector<std::string_view> fields;
         for (std::size_t at = 0, begin = 0; at < shape.size(); ++at) {
             if (shape[at] == ':') fields.push_back(shape.substr(begin, at - begin));
             if (!is_name_character(shape[at])) begin = at + 1;
@@ -201,7 +202,7 @@ private:
 
     std::span<const Alternative> old_;
     std::span<const Alternative> now_;
-    std::vector<std::size_t> places_;
+    detail::LeanVector<std::size_t> places_;
 };
 
 } // namespace kvilt::typed

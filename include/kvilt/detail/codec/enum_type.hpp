@@ -6,6 +6,7 @@
 #include <kvilt/codec/enumerators.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/codec/type_names.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <cstdint>
 #include <string>
@@ -21,10 +22,10 @@ struct Enumerator {
 };
 
 struct EnumType {
-    std::string name{};                    // for messages only
-    std::vector<Enumerator> enumerators{}; // without the unstored ones
-    std::string renamed{};                 // kvilt::renamed_enumerators
-    std::string unstored{};                // kvilt::unstored_enumerators
+    std::string name{};                           // for messages only
+    detail::LeanVector<Enumerator> enumerators{}; // without the unstored ones
+    std::string renamed{};                        // kvilt::renamed_enumerators
+    std::string unstored{};                       // kvilt::unstored_enumerators
 
     // Returns the current name of an enumerator that an earlier program recorded, or "" if it is unstored.
     KVILT_DECL std::string_view current_name(std::string_view recorded) const noexcept;
@@ -57,11 +58,11 @@ struct SpelledEnum {
     bool is_signed = false;
 };
 
-KVILT_DECL void add_spelled_enum(std::vector<EnumType>& to, const SpelledEnum& spelled);
+KVILT_DECL void add_spelled_enum(detail::LeanVector<EnumType>& to, const SpelledEnum& spelled);
 
 // Enums of the standard library get no enumerators, because their names differ between implementations.
 template <FixedEnum T>
-void add_enum(std::vector<EnumType>& to) {
+void add_enum(detail::LeanVector<EnumType>& to) {
     constexpr std::size_t count = is_bool<T> ? 2 : sizeof(T) == 1 ? 256 : 376 + 8 * sizeof(T);
     constexpr std::string_view name = spelling_of<T>();
     if constexpr (is_standard_type<T>)
@@ -73,7 +74,7 @@ void add_enum(std::vector<EnumType>& to) {
 
 // Adds the enums in a key of type T, in the order of its schema.
 template <class T>
-void add_key_enums([[maybe_unused]] std::vector<EnumType>& to) {
+void add_key_enums([[maybe_unused]] detail::LeanVector<EnumType>& to) {
     if constexpr (WrapsKey<T>)
         add_key_enums<typename KeyWrapper<T>::Inner>(to);
     else if constexpr (UserKey<T>)

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/codec/enum_type.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 namespace kvilt::typed {
 
@@ -38,7 +39,7 @@ inline std::size_t argument_length(std::string_view text) noexcept {
 }
 
 // g++ writes "[with auto ...values = {Role::guest, (Role)1}]", and clang "[values = <Role::guest, (Role)1>]".
-KVILT_DECL void add_spelled_enum(std::vector<EnumType>& to, const SpelledEnum& spelled) {
+KVILT_DECL void add_spelled_enum(detail::LeanVector<EnumType>& to, const SpelledEnum& spelled) {
     EnumType& type = to.emplace_back();
     type.name = spelled.name;
     type.renamed = spelled.renamed;

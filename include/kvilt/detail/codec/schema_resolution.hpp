@@ -6,12 +6,11 @@
 #include <kvilt/detail/codec/schema_names.hpp>
 #include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/codec/translation.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstdlib>
-#include <map>
 #include <string>
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -41,8 +40,8 @@ public:
 
     // Returns the structs and enums that correspond to each other, or none if the types are incompatible. Unlike
     // resolve(), it tolerates renamed fields everywhere.
-    static std::vector<Match> match(const SchemaTree& older, const SchemaTree& newer) {
-        std::vector<Match> matches;
+    static detail::LeanVector<Match> match(const SchemaTree& older, const SchemaTree& newer) {
+        detail::LeanVector<Match> matches;
         SchemaResolver resolver;
         resolver.matches_ = &matches;
         if (!resolver.part(older.root(), newer.root())) matches.clear();
@@ -216,8 +215,8 @@ private:
         return add(std::move(step));
     }
 
-    static std::vector<Alternative> alternatives_of(const SchemaPart& variant) {
-        std::vector<Alternative> alternatives;
+    static detail::LeanVector<Alternative> alternatives_of(const SchemaPart& variant) {
+        detail::LeanVector<Alternative> alternatives;
         for (const SchemaPart& one : variant.type->parts) alternatives.push_back({one.name, one.text});
         return alternatives;
     }
@@ -232,8 +231,9 @@ private:
     }
 
     Position variant(const SchemaPart& from, const SchemaPart& to) {
-        const std::vector<SchemaPart>& old = from.type->parts;
-        const std::vector<std::size_t> places = AlternativeMatcher::match(alternatives_of(from), alternatives_of(to));
+        const detail::LeanVector<SchemaPart>& old = from.type->parts;
+        const detail::LeanVector<std::size_t> places =
+            AlternativeMatcher::match(alternatives_of(from), alternatives_of(to));
         Step step{.kind = Step::Kind::choose};
         for (std::size_t n = 0; n < old.size(); ++n) {
             const std::string name = old[n].name.empty() ? type_name(old[n]) : "`" + std::string(old[n].name) + "`";
@@ -254,10 +254,10 @@ private:
     // Resolves a pair of structs. In a recursive type the same pair is reached again, in which case the step that was
     // created for it the first time is reused.
     Position structure(const SchemaPart& from, const SchemaPart& to) {
-        const auto [known, is_new] =
-            structs_.try_emplace({from.type, to.type, in_key_}, static_cast<std::uint32_t>(steps_.size()));
-        const std::uint32_t place = known->second;
-        if (!is_new) return place;
+        for (const StructStep& known : structs_)
+            if (known.from == from.type && known.to == to.type && known.in_key == in_key_) return known.place;
+        const auto place = static_cast<std::uint32_t>(steps_.size());
+        structs_.push_back({from.type, to.type, in_key_, place});
         if (matches_ != nullptr) matches_->push_back({from.type, to.type});
         add({});
         KVILT_TRY_ASSIGN(step, members(from, to));
@@ -266,19 +266,20 @@ private:
     }
 
     Result<Step> members(const SchemaPart& from, const SchemaPart& to) {
-        const std::vector<SchemaPart>& old = from.type->parts;
-        const std::vector<SchemaPart>& now = to.type->parts;
-        const std::vector<std::size_t> places = places_of(old, now);
+        const detail::LeanVector<SchemaPart>& old = from.type->parts;
+        const detail::LeanVector<SchemaPart>& now = to.type->parts;
+        const detail::LeanVector<std::size_t> places = places_of(old, now);
         const auto kept = [&](std::size_t place) { return place < now.size(); };
         const bool may_be_renamed = matches_ != nullptr && old.size() == now.size();
         if (!old.empty() && !may_be_renamed && std::none_of(places.begin(), places.end(), kept))
             return refuse("was a struct, but none of its fields remain, so it appears to be a different type");
 
-        std::vector<std::size_t> kept_places;
-        std::copy_if(places.begin(), places.end(), std::back_inserter(kept_places), kept);
+        detail::LeanVector<std::size_t> kept_places;
+        for (const std::size_t place : places)
+            if (kept(place)) kept_places.push_back(place);
         const bool in_order = std::is_sorted(kept_places.begin(), kept_places.end());
         Step step{.kind = in_order ? Step::Kind::all : Step::Kind::reorder};
-        step.order.assign(now.size(), none);
+        for (std::size_t n = 0; n < now.size(); ++n) step.order.push_back(none);
         std::size_t next = 0; // the new fields before this one already have a step
         for (std::size_t n = 0; n < old.size(); ++n) {
             const std::size_t place = places[n];
@@ -299,8 +300,9 @@ private:
     }
 
     // Returns each old field's position in the new struct, matched by name, or now.size() if it was removed.
-    static std::vector<std::size_t> places_of(const std::vector<SchemaPart>& old, const std::vector<SchemaPart>& now) {
-        std::vector<std::size_t> places;
+    static detail::LeanVector<std::size_t> places_of(const detail::LeanVector<SchemaPart>& old,
+                                                     const detail::LeanVector<SchemaPart>& now) {
+        detail::LeanVector<std::size_t> places;
         for (const SchemaPart& member : old) {
             const auto found = std::find_if(now.begin(), now.end(), [&](auto& one) { return one.name == member.name; });
             places.push_back(static_cast<std::size_t>(found - now.begin()));
@@ -364,10 +366,18 @@ private:
 
     static constexpr std::uint32_t none = ~std::uint32_t{0};
 
-    std::vector<Step> steps_{};
-    std::map<std::tuple<const SchemaNode*, const SchemaNode*, bool>, std::uint32_t> structs_{};
-    std::vector<std::string_view> path_{};  // the fields that enclose the current part
-    std::vector<Match>* matches_ = nullptr; // set only by match()
+    // The position in steps_ of the step that translates one struct into another.
+    struct StructStep {
+        const SchemaNode* from;
+        const SchemaNode* to;
+        bool in_key;
+        std::uint32_t place;
+    };
+
+    detail::LeanVector<Step> steps_{};
+    detail::LeanVector<StructStep> structs_{};
+    detail::LeanVector<std::string_view> path_{};  // the fields that enclose the current part
+    detail::LeanVector<Match>* matches_ = nullptr; // set only by match()
     std::size_t levels_ = 0;
     bool in_key_ = false;
     bool drops_fields_ = false;

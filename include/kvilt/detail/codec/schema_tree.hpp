@@ -4,6 +4,7 @@
 
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/codec/schema_writers.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -55,7 +56,7 @@ struct SchemaNode {
     bool is_signed = false;
     std::uint64_t count = 0; // the length of an array
     std::uint64_t bytes_min = 0;
-    std::vector<SchemaPart> parts{};
+    detail::LeanVector<SchemaPart> parts{};
     // The encoded default of each field: see value_type.hpp. If one is too short for its field, values that lack the
     // field cannot be translated.
     std::vector<std::string> defaults{};
@@ -87,7 +88,7 @@ public:
     SchemaNode& edit(const SchemaNode& node) noexcept { return const_cast<SchemaNode&>(node); }
 
     // Takes the field defaults of all structs, in the order in which the structs start in the text.
-    void set_defaults(std::vector<std::vector<std::string>> defaults) {
+    void set_defaults(detail::LeanVector<std::vector<std::string>> defaults) {
         auto next = defaults.begin();
         for (const auto& node : nodes_)
             if (node->kind == SchemaNode::Kind::structure && next != defaults.end())
@@ -104,7 +105,7 @@ private:
     friend class SchemaParser;
 
     std::unique_ptr<const std::string> text_{}; // the nodes point into it
-    std::vector<std::unique_ptr<SchemaNode>> nodes_{};
+    detail::LeanVector<std::unique_ptr<SchemaNode>> nodes_{};
     SchemaPart root_{};
 };
 
@@ -297,7 +298,7 @@ private:
 
     SchemaTree& tree_;
     std::string_view rest_;
-    std::vector<Open> open_{};
+    detail::LeanVector<Open> open_{};
     std::size_t containers_ = 0;
     std::size_t levels_ = 0;
 };

@@ -5,6 +5,7 @@
 #include <kvilt/detail/codec/time.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/floats.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <bit>
 #include <cstdint>
@@ -45,15 +46,16 @@ struct TranslationStep {
     NumberFormat to{};
     std::uint64_t count = 0;
     std::string text{};
-    std::vector<std::uint32_t> parts{};
-    std::vector<std::uint32_t> order{};
+    detail::LeanVector<std::uint32_t> parts{};
+    detail::LeanVector<std::uint32_t> order{};
 };
 
 // Safe on arbitrary input: it never reads out of bounds, and stops at corruption. The output is validated when it is
 // decoded.
 class Translation {
 public:
-    Translation(std::vector<TranslationStep> steps, std::uint32_t first) : steps_(std::move(steps)), first_(first) {}
+    Translation(detail::LeanVector<TranslationStep> steps, std::uint32_t first)
+        : steps_(std::move(steps)), first_(first) {}
 
     // Returns false if `body` is not a valid value of the source type, or if the target type cannot represent it.
     bool run(Bytes body, std::string& to) const {
@@ -127,7 +129,7 @@ private:
 
     bool reorder(const Step& step, coding::Reader& from, std::string& to, std::size_t calls) const {
         const std::size_t begin = to.size();
-        std::vector<std::size_t> ends{begin};
+        detail::LeanVector<std::size_t> ends{begin};
         for (const std::uint32_t part : step.parts) {
             if (!run(part, from, to, calls)) return false;
             ends.push_back(to.size());
@@ -186,7 +188,7 @@ private:
         to.append(reinterpret_cast<const char*>(&bits), step.to.bytes);
     }
 
-    std::vector<Step> steps_;
+    detail::LeanVector<Step> steps_;
     std::uint32_t first_;
 };
 

@@ -4,6 +4,7 @@
 
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/detail/codec/enum_type.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <string>
 #include <vector>
@@ -13,8 +14,8 @@ namespace kvilt::typed {
 // Writes a schema, and records the encoded fields of a value-initialized object for each struct in it. These are the
 // defaults for fields that older rows lack.
 struct SchemaWithDefaults : SchemaText {
-    std::vector<std::vector<std::string>> defaults{};
-    std::vector<EnumType> enums{}; // in the order of the text
+    detail::LeanVector<std::vector<std::string>> defaults{};
+    detail::LeanVector<EnumType> enums{}; // in the order of the text
 
     template <class T>
     void begin_enum() {

@@ -8,6 +8,7 @@
 #include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/core/fence.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/small_buffer.hpp>
 #include <kvilt/front/scan_range.hpp>
 
@@ -85,7 +86,7 @@ struct Definition {
     detail::Fence fence{};
     CatalogueEntry entry{};
     std::shared_ptr<const SchemaHistory> history{};
-    std::vector<UnknownIndex> unknown_indexes{};
+    detail::LeanVector<UnknownIndex> unknown_indexes{};
     bool has_unknown_sequence = false;  // only other programs declare AutoIncrement
     bool has_unknown_entries = false;   // there are unknown indexes or an unknown sequence
     std::optional<Error> write_error{}; // set if the program may not write
@@ -165,8 +166,8 @@ public:
     const Declaration& program() const noexcept { return *program_; }
     const std::string& rows() const noexcept { return rows_; } // the prefix of all row keys
     KVILT_DECL Range all_rows() const;
-    std::uint64_t opened_generation() const noexcept { return opened_generation_; }  // of the entry, after open()
-    const std::vector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
+    std::uint64_t opened_generation() const noexcept { return opened_generation_; } // of the entry, after open()
+    const detail::LeanVector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
     const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // one per index
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
 
@@ -264,7 +265,7 @@ private:
     Catalogue catalogue_;
     std::shared_ptr<const Declaration> program_;
     std::string rows_;
-    std::vector<CatalogueIndex> indexes_{};
+    detail::LeanVector<CatalogueIndex> indexes_{};
     std::vector<std::string> index_prefixes_{};
     bool tagged_;
     bool may_have_predecessor_ = false; // another collection may have had this name
@@ -278,7 +279,7 @@ private:
     const std::atomic<std::uint64_t>* newest_ = nullptr; // as in the fences
     mutable std::atomic<std::uint64_t> exists_below_{0}; // the collection is readable while *newest_ is lower
     mutable std::mutex mutex_{};
-    mutable std::vector<std::shared_ptr<Definition>> definitions_{}; // other threads may still use old ones
+    mutable detail::LeanVector<std::shared_ptr<Definition>> definitions_{}; // other threads may still use old ones
 };
 
 // The error for a put whose key is out of range for the map's key type, which `shape` describes.

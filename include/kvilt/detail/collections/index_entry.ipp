@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 
@@ -36,8 +37,8 @@ void sort_entries(std::vector<IndexEntry>& entries) {
 
 // Returns the value of a row's field, encoded as `shape`.
 template <class = void>
-std::optional<std::string> field_as(const Definition& table, const std::vector<Field>& fields, std::string_view name,
-                                    std::string_view shape) {
+std::optional<std::string> field_as(const Definition& table, const detail::LeanVector<Field>& fields,
+                                    std::string_view name, std::string_view shape) {
     const Field* const field = find_field(fields, name);
     return field != nullptr ? translate_field(field->part->text, field->value, shape)
                             : pinned_default(table.entry, table.entry.stage().first, name, shape);
@@ -46,7 +47,7 @@ std::optional<std::string> field_as(const Definition& table, const std::vector<F
 // Returns the key encoding of an indexed field, or of each of its elements if it is multi-valued. Returns nothing if
 // encoding it requires code that only another program has.
 template <class = void>
-std::optional<std::vector<std::string>> key_parts_of(const Definition& table, const std::vector<Field>& fields,
+std::optional<std::vector<std::string>> key_parts_of(const Definition& table, const detail::LeanVector<Field>& fields,
                                                      const typed::SchemaPart& member) {
     const IndexedName name(member.name);
     if (name.is_computed) return std::nullopt;
@@ -71,7 +72,7 @@ Result<std::vector<IndexEntry>> unknown_entries_of(const Definition& table, cons
     std::vector<IndexEntry> entries;
     if (!row) return entries;
     KVILT_TRY_ASSIGN(fields, table.history->fields_of(*row));
-    const std::vector<typed::SchemaPart>& members = unknown.members->root().type->parts;
+    const detail::LeanVector<typed::SchemaPart>& members = unknown.members->root().type->parts;
     std::vector<std::vector<std::string>> parts; // for each member
     std::size_t count = 1;
     for (const typed::SchemaPart& member : members) {

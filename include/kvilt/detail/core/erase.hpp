@@ -9,8 +9,8 @@ namespace kvilt {
 
 // Removes the elements for which `gone` returns true, preserving the order of the rest, and returns how many were
 // removed. Equivalent to std::erase_if, but instantiates a tenth as many functions.
-template <class T, class Gone>
-std::size_t erase_where(std::vector<T>& elements, Gone gone) {
+template <class Vector, class Gone>
+std::size_t erase_where(Vector& elements, Gone gone) {
     std::size_t removed = 0;
     for (std::size_t at = 0; at < elements.size(); ++at) {
         if (gone(elements[at]))

@@ -4,6 +4,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -44,7 +45,7 @@ struct Player {
 template <class Source>
 class Merge {
 public:
-    explicit Merge(std::vector<Source> sources)
+    explicit Merge(LeanVector<Source> sources)
         : sources_(std::move(sources)), count_(sources_.size()), leaves_(std::bit_ceil(count_)),
           losers_(count_ > 1 ? leaves_ : 0), next_players_(losers_.size()), winner_(sources_.data()) {}
 
@@ -208,12 +209,12 @@ private:
         return (a < b) == forwards_;
     }
 
-    std::vector<Source> sources_;
+    LeanVector<Source> sources_;
     std::size_t count_; // number of sources
     std::size_t leaves_;
-    std::vector<Player> losers_; // indexed by node, starting at 1; empty for a single source
+    LeanVector<Player> losers_; // indexed by node, starting at 1; empty for a single source
     // For each source, the Player that it will have after its next step, or no_source if that is not known yet.
-    std::vector<Player> next_players_;
+    LeanVector<Player> next_players_;
     Source* winner_;               // points into sources_
     std::size_t winner_index_ = 0; // redundant, but deriving it takes a multiplication on each step's critical path
     bool forwards_ = true;

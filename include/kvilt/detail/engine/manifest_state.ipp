@@ -1,6 +1,7 @@
 // Definitions for manifest_state.hpp.
 #pragma once
 
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/engine/manifest_state.hpp>
 
 namespace kvilt::engine {
@@ -218,7 +219,7 @@ KVILT_DECL void ManifestState::forget_oldest_freed() {
 }
 
 KVILT_DECL std::size_t ManifestState::most_runs_in_a_level() const {
-    std::vector<const TableFile*> runs; // one file from each run
+    detail::LeanVector<const TableFile*> runs; // one file from each run
     std::size_t most = 0;
     for (const TableFile& file : tables) {
         std::size_t others = 0;

@@ -3,6 +3,7 @@
 // docs/formats/log.md
 #pragma once
 
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/log/segment_table.hpp>
 
 #include <algorithm>
@@ -47,7 +48,7 @@ class RecoveryAnalysis {
 public:
     RecoveryAnalysis(const LogContext& context, const LogState& state,
                      const SegmentTable<std::shared_ptr<Segment>>& found,
-                     const std::vector<std::shared_ptr<Segment>>& headerless)
+                     const kvilt::detail::LeanVector<std::shared_ptr<Segment>>& headerless)
         : context_(context), state_(state), found_(found), headerless_(headerless) {}
 
     Result<LogScan> run() {
@@ -187,7 +188,7 @@ private:
     const LogContext& context_;
     const LogState& state_;
     const SegmentTable<std::shared_ptr<Segment>>& found_;
-    const std::vector<std::shared_ptr<Segment>>& headerless_;
+    const kvilt::detail::LeanVector<std::shared_ptr<Segment>>& headerless_;
 
     LogScan scan_{};
     LogPosition synced_{};             // the highest position recorded by any frame or header

@@ -2,6 +2,7 @@
 // docs/formats/log.md
 #pragma once
 
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/log/log_segment.hpp>
 #include <kvilt/detail/log/recovery_analysis.hpp>
@@ -157,7 +158,7 @@ public:
     // Deletes the queued files and returns their number. This is a separate step because the kernel takes milliseconds
     // to free their pages. Any thread may call it, preferably a background thread.
     [[gnu::noinline]] std::size_t remove_freed() {
-        std::vector<SegmentPtr> freed;
+        kvilt::detail::LeanVector<SegmentPtr> freed;
         {
             const kvilt::detail::MutexLock lock(mutex_);
             freed.swap(freed_);
@@ -336,12 +337,12 @@ private:
     SegmentSizes sizes_;
     SegmentNumber last_ = 0; // the last segment that was given a file
     std::uint32_t next_file_ = 1;
-    std::vector<SegmentPtr> spares_ KVILT_GUARDED_BY(mutex_){};
-    std::vector<SegmentPtr> freed_ KVILT_GUARDED_BY(mutex_){}; // queued for remove_freed()
+    kvilt::detail::LeanVector<SegmentPtr> spares_ KVILT_GUARDED_BY(mutex_){};
+    kvilt::detail::LeanVector<SegmentPtr> freed_ KVILT_GUARDED_BY(mutex_){}; // queued for remove_freed()
     typename Threads::template Atomic<std::size_t> spare_bytes_{0};
     typename Threads::template Atomic<std::size_t> freed_bytes_{0};
     std::vector<std::string> leftovers_{};
-    std::vector<SegmentPtr> headerless_{}; // files without a valid header; used only during load()
+    kvilt::detail::LeanVector<SegmentPtr> headerless_{}; // files without a valid header; used only during load()
 };
 
 } // namespace kvilt::log::detail

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/log/concept.hpp>
 
 #include <algorithm>
@@ -120,7 +121,7 @@ private:
         return first_index(segments_.size(), [&](std::size_t place) { return segments_[place]->number >= number; });
     }
 
-    std::vector<Pointer> segments_;
+    kvilt::detail::LeanVector<Pointer> segments_;
 };
 
 } // namespace kvilt::log::detail

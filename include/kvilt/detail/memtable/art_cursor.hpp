@@ -1,6 +1,7 @@
 // A bidirectional cursor over the keys of the radix tree.
 #pragma once
 
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/memtable/art_path.hpp>
 
 #include <vector>
@@ -202,7 +203,7 @@ private:
     }
 
     const typename ArtNode<Threads>::Slot& root_;
-    std::vector<Frame> frames_; // from the root down
+    kvilt::detail::LeanVector<Frame> frames_; // from the root down
     LogRecord* record_ = nullptr;
 };
 

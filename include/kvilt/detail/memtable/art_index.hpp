@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/node_pool.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/memtable/art_cursor.hpp>
@@ -307,7 +308,8 @@ private:
         if (!top.is_node()) return;
         path_cache_.invalidate();
         Node& root = copy(*top.node(), top.node()->kind);
-        std::vector<ArtFrame<Threads>> path; // copied nodes whose remaining entries still point to old nodes
+        kvilt::detail::LeanVector<ArtFrame<Threads>>
+            path; // copied nodes whose remaining entries still point to old nodes
         path.emplace_back(root, ArtFrame<Threads>::before);
         while (!path.empty()) {
             const Ref old = path.back().forward();

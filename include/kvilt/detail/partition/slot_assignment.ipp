@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/floats.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/partition/slot_assignment.hpp>
 
 namespace kvilt::partition::detail {
@@ -42,15 +43,17 @@ KVILT_DECL std::vector<double> capacities_of(const NodeList& nodes) {
 KVILT_DECL std::vector<NodeId> assign_in_turn(const NodeList& nodes, std::size_t total) {
     using Claim = std::pair<double, std::uint32_t>;
     const std::vector<double> capacities = capacities_of(nodes);
-    std::priority_queue<Claim, std::vector<Claim>, std::greater<>> claims;
-    for (std::uint32_t node = 0; node < capacities.size(); ++node) claims.emplace(1 / capacities[node], node);
+    kvilt::detail::LeanVector<Claim> claims; // a min-heap
+    for (std::uint32_t node = 0; node < capacities.size(); ++node) claims.push_back({1 / capacities[node], node});
+    std::make_heap(claims.begin(), claims.end(), std::greater<>());
     std::vector<std::size_t> shares(capacities.size());
     std::vector<NodeId> owners;
     while (owners.size() < total) {
-        const std::uint32_t node = claims.top().second;
-        claims.pop();
+        std::pop_heap(claims.begin(), claims.end(), std::greater<>());
+        const std::uint32_t node = claims.back().second;
         owners.push_back({node});
-        claims.emplace(kvilt::detail::divide(static_cast<double>(2 * ++shares[node] + 1), capacities[node]), node);
+        claims.back().first = kvilt::detail::divide(static_cast<double>(2 * ++shares[node] + 1), capacities[node]);
+        std::push_heap(claims.begin(), claims.end(), std::greater<>());
     }
     return owners;
 }

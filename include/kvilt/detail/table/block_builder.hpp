@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/table/block.hpp>
 
@@ -123,7 +124,7 @@ private:
     std::size_t block_bytes_;
     std::size_t key_bytes_per_entry_;
     std::string entries_;
-    std::vector<Restart> restarts_;
+    kvilt::detail::LeanVector<Restart> restarts_;
     std::size_t group_entries_ = 0;  // in the last restart point; 0 if it cannot become a group
     std::size_t group_end_ = 0;      // the end of the last entry without padding, if group_entries_ is not 0
     std::string group_key_;          // the last key, if group_entries_ exceeds 1

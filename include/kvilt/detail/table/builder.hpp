@@ -2,6 +2,7 @@
 // docs/formats/table.md
 #pragma once
 
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/table/block_builder.hpp>
 #include <kvilt/detail/table/direct_writer.hpp>
 #include <kvilt/detail/table/format.hpp>
@@ -65,9 +66,9 @@ private:
 
     FileSystem* files_;
     std::string path_;
-    std::unique_ptr<File> file_; // null when finished
-    std::vector<Page> pages_{};  // the write buffer
-    std::size_t waiting_ = 0;    // bytes buffered
+    std::unique_ptr<File> file_;              // null when finished
+    kvilt::detail::LeanVector<Page> pages_{}; // the write buffer
+    std::size_t waiting_ = 0;                 // bytes buffered
     std::uint64_t written_ = 0;
     DirectWriter* direct_ = nullptr;
 };

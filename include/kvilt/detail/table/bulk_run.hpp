@@ -2,6 +2,7 @@
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/detail/table/run_cursor.hpp>
 #include <kvilt/detail/table/run_writer.hpp>
@@ -142,10 +143,10 @@ private:
 
     // Whether the pieces are disjoint, and every piece has been synced or still can be.
     bool are_one_run() const {
-        std::vector<OpenFile<Reader>> files;
+        kvilt::detail::LeanVector<OpenFile<Reader>> files;
         for (std::size_t n = 0; n < pieces_.size(); ++n) {
             if (!pieces_[n].stays && n + unsynced_max < pieces_.size()) return false;
-            files.insert(files.end(), pieces_[n].writer->files().begin(), pieces_[n].writer->files().end());
+            for (const auto& file : pieces_[n].writer->files()) files.push_back(file);
         }
         sort_files<Reader>(files, OpenFile<Reader>::by_key);
         const auto overlap = [](const auto& a, const auto& b) { return a.last >= b.first; };
@@ -156,7 +157,7 @@ private:
     Result<void> merge(Sequence committed) {
         std::sort(pieces_.begin(), pieces_.end(),
                   [](const Piece& a, const Piece& b) { return a.sequence > b.sequence; });
-        std::vector<RunCursor<Reader>> sources;
+        kvilt::detail::LeanVector<RunCursor<Reader>> sources;
         for (const Piece& piece : pieces_) sources.emplace_back(piece.writer->files(), reads::CacheUse::bypass);
         kvilt::detail::Merge<RunCursor<Reader>> records(std::move(sources));
         const Sequence sequence = committed + ahead_;

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/erase.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/detail/table/erased_files.hpp>
 #include <kvilt/detail/table/run_cursor.hpp>
@@ -77,7 +79,7 @@ public:
         for (; taken_count_ < finished_count_; ++taken_count_)
             for (const std::uint64_t number : subcompactions_[taken_count_].files) {
                 finished.removed.push_back(number);
-                std::erase(edit_.removed, number);
+                erase_where(edit_.removed, [&](std::uint64_t one) { return one == number; });
             }
         writer_.release_to(finished);
         bytes_taken_ += finished.bytes_written();
@@ -119,10 +121,10 @@ private:
     // Sorts the inputs by key, finds which of them overlap, and decides which files to merge and which to move.
     void group_inputs(const Version<Reader>& version, const CompactionPlan& plan, const Snapshots& snapshots,
                       const RangeTombstones* erased) {
-        std::vector<OpenFile<Reader>> inputs;
+        kvilt::detail::LeanVector<OpenFile<Reader>> inputs;
         for (const std::size_t input : plan.inputs) inputs.push_back(version.open_files()[input]);
         sort_files<Reader>(inputs, OpenFile<Reader>::by_key);
-        std::vector<OverlapSet> overlap_sets;
+        kvilt::detail::LeanVector<OverlapSet> overlap_sets;
         for (std::size_t begin = 0; begin < inputs.size(); begin = overlap_sets.back().end) {
             std::size_t end = begin + 1;
             Bytes key_last = inputs[begin].last;
@@ -159,7 +161,7 @@ private:
     }
 
     // Marks four or more consecutive small files for merging, so that a run does not fragment into many small files.
-    static void merge_small_files(std::vector<OverlapSet>& overlap_sets) {
+    static void merge_small_files(kvilt::detail::LeanVector<OverlapSet>& overlap_sets) {
         for (std::size_t begin = 0, end = 0; begin < overlap_sets.size(); begin = end + 1) {
             end = begin;
             while (end < overlap_sets.size() && overlap_sets[end].small) ++end;
@@ -254,7 +256,7 @@ private:
         KVILT_TRY(writer_.finish_file());
         ++finished_count_;
         merge_ = Merge({});
-        std::erase_if(merging_, [&](const OpenFile<Reader>& file) { return file.last < Bytes(next_key); });
+        erase_where(merging_, [&](const OpenFile<Reader>& file) { return file.last < Bytes(next_key); });
         open_merge();
         merge_.seek(next_key);
         at_boundary_ = true;
@@ -263,7 +265,7 @@ private:
 
     void open_merge() {
         const std::span<const OpenFile<Reader>> files(merging_);
-        std::vector<RunCursor<Reader>> sources;
+        kvilt::detail::LeanVector<RunCursor<Reader>> sources;
         for (std::size_t run = 0, next = 0; run < files.size(); run = next) {
             while (next < files.size() && files[next].same_run(files[run])) ++next;
             sources.emplace_back(files.subspan(run, next - run),
@@ -288,11 +290,11 @@ private:
     TableEdit edit_{};
     // The inputs to merge, grouped by ascending key range. These references keep the files open if the Version is
     // freed.
-    std::vector<std::vector<OpenFile<Reader>>> groups_{};
+    kvilt::detail::LeanVector<kvilt::detail::LeanVector<OpenFile<Reader>>> groups_{};
     std::size_t next_group_ = 0;
-    std::vector<OpenFile<Reader>> merging_{}; // the current group, which merge_ reads
+    kvilt::detail::LeanVector<OpenFile<Reader>> merging_{}; // the current group, which merge_ reads
     Merge merge_{{}};
-    std::vector<Subcompaction> subcompactions_{}; // in key order; the last one ends with the job
+    kvilt::detail::LeanVector<Subcompaction> subcompactions_{}; // in key order; the last one ends with the job
     std::size_t finished_count_ = 0;
     std::size_t taken_count_ = 0; // the subcompactions that take_finished() has returned
     std::uint64_t bytes_taken_ = 0;

@@ -2,6 +2,7 @@
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/env/file_system.hpp>
 
 #include <cstdint>
@@ -23,7 +24,8 @@ public:
     virtual ~DirectWriter() = default;
 
     // Writes the first `count` bytes of `pages`. An asynchronous writer starts the write and swaps in another buffer.
-    virtual Result<void> write(File& file, std::uint64_t offset, std::vector<Page>& pages, std::size_t count) {
+    virtual Result<void> write(File& file, std::uint64_t offset, kvilt::detail::LeanVector<Page>& pages,
+                               std::size_t count) {
         return file.write_direct(offset, bytes_of(pages, count));
     }
     // Waits for pending writes. Call wait() or discard() before closing the file or using it in any other way.
@@ -31,7 +33,7 @@ public:
     virtual void discard() noexcept {}
 
 protected:
-    static Bytes bytes_of(const std::vector<Page>& pages, std::size_t count) noexcept {
+    static Bytes bytes_of(const kvilt::detail::LeanVector<Page>& pages, std::size_t count) noexcept {
         return {reinterpret_cast<const char*>(pages.data()), count};
     }
 };
@@ -40,7 +42,8 @@ protected:
 // chunk is built, and the sync at the end of the file has little left to wait for.
 class EarlyWriteback final : public DirectWriter {
 public:
-    Result<void> write(File& file, std::uint64_t offset, std::vector<Page>& pages, std::size_t count) override {
+    Result<void> write(File& file, std::uint64_t offset, kvilt::detail::LeanVector<Page>& pages,
+                       std::size_t count) override {
         KVILT_TRY(file.write_at(offset, bytes_of(pages, count)));
         file.start_writeback(offset, count);
         return {};

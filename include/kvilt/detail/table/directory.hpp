@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/table/builder.hpp>
 #include <kvilt/detail/table/reader.hpp>
@@ -41,7 +42,7 @@ public:
     using Reader = table_file::TableReader<Filter, Compression, Reads, Threads>;
     using Cache = typename Reader::Cache;
 
-    std::vector<OpenFile<Reader>> pending{}; // finished files that are not in a Version yet
+    kvilt::detail::LeanVector<OpenFile<Reader>> pending{}; // finished files that are not in a Version yet
 
     TableDirectory(TableContext context, table_file::TableFileOptions options, std::shared_ptr<Cache> cache)
         : context_(std::move(context)), options_(options), cache_(std::move(cache)) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/storage/range_tombstones.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/table/version.hpp>
 
 #include <optional>
@@ -46,7 +47,7 @@ struct ErasedFiles {
 template <class Version>
 ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) {
     ErasedFiles found;
-    std::vector<bool> needed(erased.elements().size());
+    kvilt::detail::LeanVector<bool> needed(erased.elements().size());
     for (const TableFile& file : version.files()) {
         if (covers_all_of(erased, file))
             found.files.push_back(file.number);

@@ -7,8 +7,8 @@
 
 #include <algorithm>
 #include <atomic>
-#include <chrono>
 #include <cstdint>
+#include <mutex> // provides the std::chrono duration types, and compiles faster than <chrono>
 
 namespace kvilt::table_file {
 

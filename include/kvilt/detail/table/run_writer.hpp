@@ -3,6 +3,7 @@
 
 #include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/table/direct_writer.hpp>
 #include <kvilt/detail/table/retention.hpp>
 #include <kvilt/detail/table/version.hpp>
@@ -55,9 +56,10 @@ private:
 
     const Version<Reader>* searched_ = nullptr;
     std::size_t run_ = 0;
-    std::vector<OpenFile<Reader>> files_; // sorted by key; copied, since the Version may be freed before the job ends
-    std::size_t next_ = 0;                // the first file that starts after the last key queried
-    Bytes last_{};                        // the largest key in the files before next_
+    kvilt::detail::LeanVector<OpenFile<Reader>>
+        files_;            // sorted by key; copied, since the Version may be freed before the job ends
+    std::size_t next_ = 0; // the first file that starts after the last key queried
+    Bytes last_{};         // the largest key in the files before next_
 };
 
 // When a RunWriter syncs its files. A bulk load defers syncs, because waiting for the device after each file would take
@@ -195,7 +197,7 @@ private:
     std::uint64_t run_;
     std::uint64_t file_bytes_max_;
     SyncFiles sync_files_;
-    std::vector<std::unique_ptr<File>> unsynced_{}; // finished files, oldest first
+    kvilt::detail::LeanVector<std::unique_ptr<File>> unsynced_{}; // finished files, oldest first
     Retention retention_;
     OlderRuns<Reader> older_;
     RangeTombstonesPtr erased_; // range tombstones whose covered records are invisible to every reader
@@ -203,7 +205,7 @@ private:
     bool is_first_file_ = true;
     std::optional<Builder> builder_{};
     typename Builder::FilterBuilder filter_{}; // kept so that the next file can reuse its memory
-    std::vector<OpenFile<Reader>> finished_{};
+    kvilt::detail::LeanVector<OpenFile<Reader>> finished_{};
 };
 
 } // namespace kvilt::table

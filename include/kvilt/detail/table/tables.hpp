@@ -3,6 +3,7 @@
 
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/table/compaction_job.hpp>
 #include <kvilt/detail/table/directory.hpp>
 #include <kvilt/detail/table/flush_job.hpp>
@@ -75,7 +76,7 @@ class Tables {
 
 public:
     using Directory = TableDirectory<Filter, Compression, Reads, Threads, Retention>;
-    using Files = std::vector<OpenFile<typename Directory::Reader>>;
+    using Files = kvilt::detail::LeanVector<OpenFile<typename Directory::Reader>>;
     using Reader = typename Directory::Reader;
     using Version = table::Version<Reader>;
     using Found = typename Reader::Found;

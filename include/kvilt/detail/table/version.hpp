@@ -3,6 +3,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/table/encoding/entry.hpp>
 #include <kvilt/table/compaction.hpp>
 #include <kvilt/table/concept.hpp>
@@ -57,7 +58,8 @@ void sort_files(std::span<OpenFile<Reader>> files, bool (*before)(const OpenFile
 
 // Moves the file with this number from `from` to the end of `to`, and returns whether it was found. May reorder `from`.
 template <class Reader>
-bool move_file(std::uint64_t number, std::vector<OpenFile<Reader>>& from, std::vector<OpenFile<Reader>>& to) {
+bool move_file(std::uint64_t number, kvilt::detail::LeanVector<OpenFile<Reader>>& from,
+               kvilt::detail::LeanVector<OpenFile<Reader>>& to) {
     for (OpenFile<Reader>& file : from) {
         if (file.reader->file().number != number) continue;
         to.push_back(file);
@@ -93,7 +95,8 @@ struct LookupKey {
 template <class Reader>
 class Version {
 public:
-    Version(std::vector<OpenFile<Reader>> files, const LevelLimits& limits) : open_files_(std::move(files)) {
+    Version(kvilt::detail::LeanVector<OpenFile<Reader>> files, const LevelLimits& limits)
+        : open_files_(std::move(files)) {
         sort_files<Reader>(open_files_, OpenFile<Reader>::by_run);
         for (const OpenFile<Reader>& file : open_files_) {
             if (runs_.empty() || runs_.back().level != file.level || runs_.back().run != file.run)
@@ -113,7 +116,9 @@ public:
         return {open_files_.data() + runs_[run].begin, runs_[run].end - runs_[run].begin};
     }
     const std::vector<TableFile>& files() const noexcept { return files_; } // newest run first, by key within a run
-    const std::vector<OpenFile<Reader>>& open_files() const noexcept { return open_files_; } // in the same order
+    const kvilt::detail::LeanVector<OpenFile<Reader>>& open_files() const noexcept {
+        return open_files_;
+    } // in the same order
     std::uint64_t debt_bytes() const noexcept { return debt_bytes_; }
     CompactionPicker picker(const LevelLimits& limits) const { return CompactionPicker(limits, files_, runs_); }
 
@@ -228,8 +233,8 @@ private:
         return false;
     }
 
-    std::vector<RunBounds> runs_;
-    std::vector<OpenFile<Reader>> open_files_;
+    kvilt::detail::LeanVector<RunBounds> runs_;
+    kvilt::detail::LeanVector<OpenFile<Reader>> open_files_;
     std::vector<TableFile> files_;
     std::uint64_t debt_bytes_ = 0;
 };

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/table/concept.hpp>
 #include <kvilt/testing/laws/test_data.hpp>
@@ -269,7 +270,7 @@ private:
     // Scans forwards from a random key, and backwards from there.
     std::string compare_scan(const Tables& tables, Sequence at) {
         const Version& version = *tables.current();
-        std::vector<Cursor> cursors;
+        kvilt::detail::LeanVector<Cursor> cursors;
         for (std::size_t run = 0; run < version.runs(); ++run) cursors.emplace_back(tables, version, run);
         kvilt::detail::Merge<Cursor> merge(std::move(cursors));
         const std::string& middle = keys_[random_.below(keys_.size())];

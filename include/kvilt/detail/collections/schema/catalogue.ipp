@@ -198,12 +198,12 @@ KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view ki
     } else {
         for (const LegacyEntry& legacy : list.entries) candidates.push_back(legacy.name);
     }
-    candidates.insert(candidates.end(), root.root.names.begin(), root.root.names.end());
+    for (const std::string& name : root.root.names) candidates.push_back(name);
     for (std::uint64_t page = 0; page < root.root.pages; ++page) {
         KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, page_key(page)));
         if (!bytes) return failure(Errc::corruption, "list collections", "a page of collection names is missing");
         KVILT_TRY_ASSIGN(more, ValueCodec<std::vector<std::string>>::decode(*bytes));
-        candidates.insert(candidates.end(), more.begin(), more.end());
+        for (const std::string& name : more) candidates.push_back(name);
     }
     for (const std::string& name : candidates) {
         KVILT_TRY_ASSIGN(stored, find(name));

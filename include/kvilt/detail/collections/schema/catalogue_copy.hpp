@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/backend/catalogue_place.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <cstdint>
 #include <map>
@@ -55,7 +56,7 @@ public:
     }
 
     // Returns the records that precede the first damaged one, oldest first. Safe on arbitrary input.
-    KVILT_DECL static std::vector<std::pair<Bytes, Bytes>> decode(Bytes file);
+    KVILT_DECL static detail::LeanVector<std::pair<Bytes, Bytes>> decode(Bytes file);
 
 private:
     static constexpr Bytes header{"kviltcat\1\0\0\0", 12};

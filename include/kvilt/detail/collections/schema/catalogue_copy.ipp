@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/schema/catalogue_copy.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/env/file_system.hpp>
 
 namespace kvilt::collections {
@@ -50,8 +51,8 @@ KVILT_DECL void CatalogueCopy::save() {
     if (!pending_.empty() && (append() == true || rewrite())) pending_.clear();
 }
 
-KVILT_DECL std::vector<std::pair<Bytes, Bytes>> CatalogueCopy::decode(Bytes file) {
-    std::vector<std::pair<Bytes, Bytes>> records;
+KVILT_DECL detail::LeanVector<std::pair<Bytes, Bytes>> CatalogueCopy::decode(Bytes file) {
+    detail::LeanVector<std::pair<Bytes, Bytes>> records;
     if (!file.starts_with(header)) return records;
     for (file.remove_prefix(header.size()); file.size() >= record_overhead;) {
         const std::size_t key_bytes = coding::load<std::uint32_t>(file.data());

@@ -2,6 +2,8 @@
 // docs/formats/maps.md
 #pragma once
 
+#include <kvilt/detail/core/erase.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <cstdint>
@@ -85,9 +87,9 @@ struct CatalogueEntry {
     std::uint64_t number = 0;     // identifies the collection in row keys
     std::uint64_t generation = 0; // increases with every change, even across drops
     std::string key{};            // the schema of the keys
-    std::vector<CatalogueSchema> schemas{};
-    std::vector<CatalogueIndex> indexes{};
-    std::vector<CatalogueDefault> defaults{};
+    detail::LeanVector<CatalogueSchema> schemas{};
+    detail::LeanVector<CatalogueIndex> indexes{};
+    detail::LeanVector<CatalogueDefault> defaults{};
     std::string upgrader{};               // the signature of the program whose upgrade is not yet published
     std::uint64_t staging = 0;            // the number of the staging area for migrated rows, or 0
     std::vector<std::uint64_t> garbage{}; // the numbers of key prefixes whose keys must still be erased
@@ -102,7 +104,7 @@ struct CatalogueEntry {
     bool discard_indexes(Select select) {
         for (const CatalogueIndex& index : indexes)
             if (select(index)) garbage.push_back(index.number);
-        return std::erase_if(indexes, select) != 0;
+        return erase_where(indexes, select) != 0;
     }
     // Rolls back an upgrade that has not been published.
     KVILT_DECL void cancel_upgrade();

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/core/erase.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -30,7 +31,7 @@ KVILT_DECL const CatalogueIndex* CatalogueEntry::find_index(const CatalogueIndex
 KVILT_DECL void CatalogueEntry::cancel_upgrade() {
     if (std::exchange(upgrader, {}).empty()) return;
     discard_indexes([](const CatalogueIndex& index) { return index.state == IndexState::building; });
-    std::erase_if(defaults, [](const CatalogueDefault& one) { return one.pending; });
+    erase_where(defaults, [](const CatalogueDefault& one) { return one.pending; });
     if (staging != 0) garbage.push_back(std::exchange(staging, 0));
 }
 

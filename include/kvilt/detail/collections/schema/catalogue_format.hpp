@@ -4,6 +4,7 @@
 
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -29,11 +30,11 @@ struct LegacyEntry {
     std::string key{};
     std::string value{};
     std::vector<std::string> older_values{};
-    std::vector<LegacyIndex> indexes{};
+    detail::LeanVector<LegacyIndex> indexes{};
 };
 struct LegacyList {
     std::uint64_t numbers = 0;
-    std::vector<LegacyEntry> entries{};
+    detail::LeanVector<LegacyEntry> entries{};
     std::vector<std::uint64_t> dropped{};
 };
 

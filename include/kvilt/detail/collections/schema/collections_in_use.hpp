@@ -7,6 +7,7 @@
 #include <kvilt/detail/collections/schema/catalogue_copy.hpp>
 #include <kvilt/detail/collections/schema/reserved_ids.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/process/reentrant_mutex.hpp>
 
 #include <atomic>
@@ -77,7 +78,7 @@ private:
     };
     struct State {
         std::atomic<std::uint64_t> generation{0};
-        std::vector<std::weak_ptr<const Use>> uses{};
+        detail::LeanVector<std::weak_ptr<const Use>> uses{};
         std::vector<std::string> opened_keys{};
         detail::ReentrantMutex upgrading{};
         ReservedIds reserved_ids{};

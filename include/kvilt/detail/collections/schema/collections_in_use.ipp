@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/core/erase.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/process/process.hpp>
 
 namespace kvilt::collections {
@@ -22,7 +23,7 @@ KVILT_DECL void CollectionsInUse::invalidate() {
 KVILT_DECL Result<std::shared_ptr<const void>> CollectionsInUse::add(std::uint64_t number, const std::string& signature,
                                                                      bool exclusive) {
     const std::lock_guard lock(mutex_);
-    std::vector<std::weak_ptr<const Use>>& uses = collections_[number].uses;
+    detail::LeanVector<std::weak_ptr<const Use>>& uses = collections_[number].uses;
     erase_where(uses, [](const auto& one) { return one.expired(); });
     for (const auto& one : uses) {
         const std::shared_ptr<const Use> other = one.lock();

@@ -5,6 +5,7 @@
 #include <kvilt/collections/schema_edit.hpp>
 #include <kvilt/detail/codec/value_type.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <functional>
 #include <string>
@@ -33,7 +34,7 @@ struct Conversion {
 // The enums in a key that is not made of fields of the row.
 struct KeyEnums {
     std::string index{}; // the members of an index with a computed key, or empty for the key of a map
-    std::vector<typed::EnumType> enums{};
+    detail::LeanVector<typed::EnumType> enums{};
 };
 
 // A collection as one program declares it to open(). The special member functions are out of line, so that a
@@ -44,16 +45,16 @@ struct Declaration {
     KVILT_DECL ~Declaration();
 
     KVILT_DECL CatalogueIndex& add_index(bool unique);
-    KVILT_DECL std::vector<typed::EnumType>& add_key(std::string_view index);
+    KVILT_DECL detail::LeanVector<typed::EnumType>& add_key(std::string_view index);
 
     std::string name;
     std::string kind;
     std::string key;
     typed::SchemaWithDefaults type;
-    std::vector<CatalogueIndex> indexes; // their numbers are not set
-    std::uint32_t migration = 0;         // the highest migration number
-    std::vector<Conversion> conversions;
-    std::vector<KeyEnums> key_enums;
+    detail::LeanVector<CatalogueIndex> indexes; // their numbers are not set
+    std::uint32_t migration = 0;                // the highest migration number
+    detail::LeanVector<Conversion> conversions;
+    detail::LeanVector<KeyEnums> key_enums;
     std::vector<std::string> dropped_indexes; // see DroppedIndex::fields
     bool maintains_indexes = false;           // the store can commit a row together with index entries
     bool has_sequence = false;                // the table has AutoIncrement

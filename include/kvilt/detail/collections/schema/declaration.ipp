@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/schema/declaration.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 namespace kvilt::collections {
 
@@ -16,7 +17,7 @@ KVILT_DECL CatalogueIndex& Declaration::add_index(bool unique) {
     return index;
 }
 
-KVILT_DECL std::vector<typed::EnumType>& Declaration::add_key(std::string_view index) {
+KVILT_DECL detail::LeanVector<typed::EnumType>& Declaration::add_key(std::string_view index) {
     key_enums.emplace_back().index = index;
     return key_enums.back().enums;
 }

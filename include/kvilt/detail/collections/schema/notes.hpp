@@ -10,6 +10,7 @@
 
 #include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <string>
 #include <string_view>
@@ -24,7 +25,7 @@ inline constexpr std::string_view key_enumerators_note = "#key";
 inline constexpr std::string_view migration_note = "#migration";
 inline constexpr std::string_view sequence_note = "#sequence";
 
-using Enumerators = std::vector<typed::Enumerator>;
+using Enumerators = detail::LeanVector<typed::Enumerator>;
 
 // One part of a schema, at any depth.
 struct Place {
@@ -40,11 +41,11 @@ struct Place {
 // A parsed schema with its parts in the order of the text.
 struct Outline {
     typed::SchemaTree tree;
-    std::vector<Place> places{};
+    detail::LeanVector<Place> places{};
 
     // Fails with Errc::corruption if `shape` is invalid. `enums` must outlive the result.
     [[gnu::cold]] KVILT_DECL static Result<Outline> of(const std::string& shape,
-                                                       const std::vector<typed::EnumType>* enums = nullptr);
+                                                       const detail::LeanVector<typed::EnumType>* enums = nullptr);
 
     // Returns the first place with this type, or nullptr.
     [[gnu::cold]] KVILT_DECL Place* find(const typed::SchemaNode* type) noexcept;
@@ -80,8 +81,8 @@ struct EnumConflict {
                                                             const Conversion* producer = nullptr);
 
 // Returns program.type.defaults, with the recorded defaults in place of the program's own.
-[[gnu::cold]] KVILT_DECL std::vector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
-                                                                                  const Declaration& program);
+[[gnu::cold]] KVILT_DECL detail::LeanVector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
+                                                                                         const Declaration& program);
 
 // Whether any program has opened the table with AutoIncrement.
 [[gnu::cold]] KVILT_DECL bool has_sequence_note(const CatalogueEntry& entry) noexcept;

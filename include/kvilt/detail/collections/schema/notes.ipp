@@ -5,12 +5,13 @@
 #include <kvilt/detail/collections/schema/notes.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 namespace kvilt::collections {
 
 // ---- outlines
 
-inline void add_places(std::vector<Place>& to, const Place& outer) {
+inline void add_places(detail::LeanVector<Place>& to, const Place& outer) {
     to.push_back(outer);
     if (outer.part.text.starts_with('^')) return;
     const typed::SchemaNode& type = *outer.part.type;
@@ -25,7 +26,7 @@ inline void add_places(std::vector<Place>& to, const Place& outer) {
     }
 }
 
-KVILT_DECL Result<Outline> Outline::of(const std::string& shape, const std::vector<typed::EnumType>* enums) {
+KVILT_DECL Result<Outline> Outline::of(const std::string& shape, const detail::LeanVector<typed::EnumType>* enums) {
     KVILT_TRY_ASSIGN(parsed, typed::SchemaTree::parse(shape));
     Outline outline{std::move(parsed)};
     outline.tree.set_empty_defaults();
@@ -59,8 +60,8 @@ inline void append_item(CatalogueDefault& note, std::size_t position, Bytes item
     coding::append_length_prefixed(note.value, item);
 }
 
-inline std::vector<Bytes> items_at(const CatalogueDefault& note, std::size_t position) {
-    std::vector<Bytes> items;
+inline detail::LeanVector<Bytes> items_at(const CatalogueDefault& note, std::size_t position) {
+    detail::LeanVector<Bytes> items;
     for (coding::Reader from(note.value); from.ok() && !from.done();) {
         const std::uint64_t at = from.varint();
         const Bytes item = from.length_prefixed();
@@ -183,8 +184,8 @@ inline void apply_defaults(Outline& target, const CatalogueEntry& entry, Stage s
         const typed::SchemaPart* part = nullptr;
         std::string value{};
     };
-    std::vector<Noted> noted(target.places.size());
-    std::vector<Outline> sources; // keeps Noted::part alive
+    detail::LeanVector<Noted> noted(target.places.size());
+    detail::LeanVector<Outline> sources; // keeps Noted::part alive
     for (const CatalogueDefault& note : entry.defaults) {
         if (!is_note_of(entry, note, defaults_note, stage)) continue;
         auto older = Outline::of(note.shape);
@@ -202,7 +203,7 @@ inline void apply_defaults(Outline& target, const CatalogueEntry& entry, Stage s
         sources.push_back(std::move(*older));
     }
     // Go backwards, because the default of a struct may lack inner fields that were added later.
-    std::vector<NestedField> fields = nested_fields(target.tree);
+    detail::LeanVector<NestedField> fields = nested_fields(target.tree);
     for (std::size_t n = target.places.size(); n-- > 0;) {
         Place& place = target.places[n];
         if (place.owner == nullptr) continue;
@@ -229,11 +230,11 @@ KVILT_DECL Result<Outline> translation_target(const CatalogueEntry& entry, Stage
     return Result<Outline>(std::move(target));
 }
 
-KVILT_DECL std::vector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
-                                                                    const Declaration& program) {
+KVILT_DECL detail::LeanVector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
+                                                                           const Declaration& program) {
     const auto target = translation_target(entry, std::max(entry.stage(), Stage{program.migration, 0}), program.type);
     if (!target) return program.type.defaults;
-    std::vector<std::vector<std::string>> defaults;
+    detail::LeanVector<std::vector<std::string>> defaults;
     for (const Place& place : target->places)
         if (place.part.text.starts_with('{')) defaults.push_back(place.part.type->defaults);
     KVILT_ASSERT(defaults.size() == program.type.defaults.size());

@@ -7,6 +7,7 @@
 #include <kvilt/detail/collections/schema/open.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 
@@ -36,7 +37,7 @@ KVILT_DECL Result<std::string> migrate_row(const void* store, const Definition& 
 // Returns true if rows of the schema at `position` still need one of the unnumbered `functions`, and false if they have
 // already been converted. Fails with Errc::incompatible if that is ambiguous.
 inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
-                             const std::vector<const Conversion*>& functions, const std::string& present) {
+                             const detail::LeanVector<const Conversion*>& functions, const std::string& present) {
     const CatalogueSchema& schema = entry.schemas[position];
     const Fit as_present = fit_of(schema.shape, present);
     Fit as_any = Fit::unreadable;
@@ -69,7 +70,7 @@ inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
 
 KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program) {
     const Stage newest = entry.stage();
-    std::vector<const Conversion*> fresh;
+    detail::LeanVector<const Conversion*> fresh;
     for (const Conversion& function : program.conversions) {
         const std::size_t recorded = entry.find_schema(function.from.text, 0);
         if (recorded == entry.schemas.size() || entry.schemas[recorded].stage() == newest) fresh.push_back(&function);
@@ -189,7 +190,7 @@ private:
 
     // The catalogue knows a function only by its name and version, so two such indexes would mix their entries.
     Result<void> check_computed_keys() const {
-        const std::vector<CatalogueIndex>& indexes = program_->indexes;
+        const detail::LeanVector<CatalogueIndex>& indexes = program_->indexes;
         for (std::size_t n = 0; n < indexes.size(); ++n)
             for (std::size_t earlier = 0; earlier < n; ++earlier)
                 if (indexes[n].is_like(indexes[earlier]) && indexes[n].members.contains('@'))
@@ -375,7 +376,7 @@ private:
         const auto row = typed::SchemaTree::parse(program_->type.text);
         const auto members = typed::SchemaTree::parse(stored_shape_of(index.members));
         if (!row || !members || !program_->type.text.starts_with('{')) return; // a user codec has no fields
-        std::vector<NestedField> indexed = nested_fields(*members);
+        detail::LeanVector<NestedField> indexed = nested_fields(*members);
         bool is_computed = false;
         for (NestedField& one : indexed) {
             is_computed |= IndexedName(one.path).is_computed;
@@ -455,7 +456,7 @@ private:
 
 KVILT_DECL Result<void> open_declared(const Catalogue& catalogue, std::span<Opening> openings) {
     if (openings.empty()) return {};
-    std::vector<Opener> openers;
+    detail::LeanVector<Opener> openers;
     for (Opening& one : openings) openers.emplace_back(catalogue, one);
     KVILT_TRY(open_all(std::span(openers)));
     for (std::size_t n = 0; n < openers.size(); ++n) openings[n].opened = openers[n].collection();

@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/row_commit.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 
@@ -107,7 +108,7 @@ KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<st
         if (!members || index.state == IndexState::building ||
             std::any_of(table.indexes().begin(), table.indexes().end(), is_it))
             return false;
-        const std::vector<typed::SchemaPart>& parts = members->root().type->parts;
+        const detail::LeanVector<typed::SchemaPart>& parts = members->root().type->parts;
         return std::equal(parts.begin(), parts.end(), fields.begin(), fields.end(),
                           [](const typed::SchemaPart& part, std::string_view field) {
                               return IndexedName(part.name).field == field;

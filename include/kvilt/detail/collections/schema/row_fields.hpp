@@ -6,6 +6,7 @@
 #include <kvilt/detail/codec/key_parts.hpp>
 #include <kvilt/detail/codec/schema_resolution.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -76,10 +77,10 @@ struct NestedField {
 };
 
 // `structs` counts the structs that start before `part`.
-inline void add_nested_fields(std::vector<NestedField>& to, const typed::SchemaPart& part, const std::string& prefix,
-                              std::size_t& structs) {
+inline void add_nested_fields(detail::LeanVector<NestedField>& to, const typed::SchemaPart& part,
+                              const std::string& prefix, std::size_t& structs) {
     if (part.text.starts_with('^')) return;
-    const std::vector<typed::SchemaPart>& parts = part.type->parts;
+    const detail::LeanVector<typed::SchemaPart>& parts = part.type->parts;
     const bool is_struct = part.type->kind == typed::SchemaNode::Kind::structure;
     const std::size_t owner = is_struct ? structs++ : 0;
     for (std::size_t n = 0; n < parts.size(); ++n) {
@@ -89,8 +90,8 @@ inline void add_nested_fields(std::vector<NestedField>& to, const typed::SchemaP
     }
 }
 
-inline std::vector<NestedField> nested_fields(const typed::SchemaTree& tree) {
-    std::vector<NestedField> fields;
+inline detail::LeanVector<NestedField> nested_fields(const typed::SchemaTree& tree) {
+    detail::LeanVector<NestedField> fields;
     std::size_t structs = 0;
     add_nested_fields(fields, tree.root(), "", structs);
     return fields;
@@ -211,8 +212,8 @@ struct Field {
 };
 
 // Splits an encoded struct into its fields. Fails with Errc::corruption if `whole` is not a valid struct.
-inline Result<std::vector<Field>> split_fields(const Field& whole) {
-    std::vector<Field> fields;
+inline Result<detail::LeanVector<Field>> split_fields(const Field& whole) {
+    detail::LeanVector<Field> fields;
     coding::Reader from(whole.value);
     bool valid = whole.part->type->kind == typed::SchemaNode::Kind::structure;
     for (const typed::SchemaPart& part : whole.part->type->parts) {
@@ -225,7 +226,7 @@ inline Result<std::vector<Field>> split_fields(const Field& whole) {
                    "the row is not a valid value of type " + std::string(whole.part->text));
 }
 
-inline const Field* find_field(const std::vector<Field>& fields, std::string_view name) noexcept {
+inline const Field* find_field(const detail::LeanVector<Field>& fields, std::string_view name) noexcept {
     for (const Field& field : fields)
         if (field.part->name == name) return &field;
     return nullptr;

@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/collections/schema/notes.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 
 #include <functional>
@@ -136,7 +137,7 @@ public:
     }
 
     // Returns the top-level fields of a stored row. They point into `stored` and into this object.
-    Result<std::vector<Field>> fields_of(Bytes stored) const {
+    Result<detail::LeanVector<Field>> fields_of(Bytes stored) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
         return split_fields({&found.route->source.root(), found.row.body});
     }
@@ -334,8 +335,8 @@ private:
     std::shared_ptr<const Declaration> program_{};
     std::size_t own_ = 0;                    // the position of the program's schema
     typed::SchemaTree own_target_{};         // the program's type, with the recorded defaults
-    std::vector<Known> known_{};             // parallel to entry_.schemas
-    std::vector<Route> onward_{};            // one per conversion, starting from its result
+    detail::LeanVector<Known> known_{};      // parallel to entry_.schemas
+    detail::LeanVector<Route> onward_{};     // one per conversion, starting from its result
     std::optional<typed::SchemaTree> key_{}; // set only for a table with conversions
     bool has_unknown_fields_ = false;
     bool has_earlier_stages_ = false;

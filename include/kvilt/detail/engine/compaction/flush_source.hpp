@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
 #include <algorithm>
@@ -128,7 +129,7 @@ private:
     const MemTableInstance<P>* memtable_;
     bool has_snapshots_; // later snapshots see only the newest version of each key
     Heads heads_;
-    std::vector<Bytes> segments_{};
+    detail::LeanVector<Bytes> segments_{};
     const LogRecord* record_ = nullptr;
     bool lost_ = false; // iteration stopped early at a corrupt record or link
 };

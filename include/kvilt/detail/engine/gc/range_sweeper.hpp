@@ -5,6 +5,7 @@
 
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/engine/write/version_chains.hpp>
 
 #include <algorithm>
@@ -145,7 +146,7 @@ private:
     bool blocked_ KVILT_GUARDED_BY(writer_lock) = false;
     // Snapshots up to this sequence may need old versions in the range.
     Sequence blocked_until_ KVILT_GUARDED_BY(writer_lock) = 0;
-    std::vector<SweptTombstone> swept_ KVILT_GUARDED_BY(writer_lock){}; // swept, but possibly still in the log
+    detail::LeanVector<SweptTombstone> swept_ KVILT_GUARDED_BY(writer_lock){}; // swept, but possibly still in the log
 };
 
 } // namespace kvilt::engine

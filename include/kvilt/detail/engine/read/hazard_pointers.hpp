@@ -4,6 +4,8 @@
 
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/erase.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 
@@ -40,7 +42,7 @@ public:
         ~HazardPointer() {
             if (slots_ == nullptr) return;
             const detail::MutexLock lock(owner_->mutex_);
-            std::erase(owner_->all_, slots_.get());
+            erase_where(owner_->all_, [&](const Slots* one) { return one == slots_.get(); });
         }
 
         void protect(const LogRecord* record) noexcept {
@@ -67,7 +69,7 @@ public:
 
 private:
     mutable detail::CheckedMutex<typename Threads::Mutex> mutex_;
-    std::vector<const Slots*> all_ KVILT_GUARDED_BY(mutex_);
+    detail::LeanVector<const Slots*> all_ KVILT_GUARDED_BY(mutex_);
 };
 
 KVILT_PRECOMPILED(HazardPointers<threads::One>);

@@ -4,6 +4,7 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/engine/read/scan_source.hpp>
@@ -219,7 +220,7 @@ private:
     }
 
     void open_sources() {
-        std::vector<Source> sources;
+        detail::LeanVector<Source> sources;
         sources.reserve(sources_max());
         for (const auto* memtable = view_->active; memtable != nullptr; memtable = view_->older(memtable)) {
             if (memtable->index.count() == 0) continue;

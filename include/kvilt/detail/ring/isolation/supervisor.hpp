@@ -17,6 +17,7 @@
 #include <kvilt/detail/ring/isolation/node_disks.hpp>
 #include <kvilt/detail/ring/protocol/failure_detector.hpp>
 
+#include <deque>
 #include <functional>
 #include <list>
 
