@@ -141,10 +141,19 @@ void use_ordered_ring(const std::vector<std::string>& packages) {
     slow_down_a_disk(ring);
 }
 
+// Each package is written to three replicas and then moved several times, so a sample keeps this step short.
+Dump sample_of(const Dump& dump) {
+    const std::size_t stride = (dump.entries.size() / 15'000) | 1; // odd, because generated names repeat every eighth
+    Dump sample{dump.source};
+    for (std::size_t n = 0; n < dump.entries.size(); n += stride) sample.entries.push_back(dump.entries[n]);
+    return sample;
+}
+
 } // namespace
 
-void use_replicas(const Dump& dump) {
-    std::cout << "\n5. Grow a live ring that keeps three replicas of each package\n"
+void use_replicas(const Dump& all) {
+    const Dump dump = sample_of(all);
+    std::cout << "\n5. Grow a live ring that keeps three replicas of " << dump.entries.size() << " packages\n"
               << "       Consistent hashing, one bar per node; each # stands for one eighth of the packages:\n";
     HashRing ring = HashRing::open("stores/ring", {.partition = {.nodes = 3}}).value();
     std::vector<std::string> packages;
