@@ -193,7 +193,7 @@ if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
     # compile time, and then let the heap grow to twice the live data.
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
         # The README's commands promise that no process needs 2 GB. Their large targets set KVILT_SMALL_HEAP.
-        set(small_heap --param=ggc-min-heapsize=1200000 --param=ggc-min-expand=20)
+        set(small_heap --param=ggc-min-heapsize=1000000 --param=ggc-min-expand=20)
         set(large_heap)
         cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
         if(memory_mib GREATER_EQUAL 16000)

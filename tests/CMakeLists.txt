@@ -43,8 +43,7 @@ include(together.cmake)
 set(joined
     "simulation_ring=^simulation_ring$"
     "long_tests=${KVILT_LONG_TESTS}"
-    "quick_stores=^unit_golden$"
-    "quick_rings=^unit_presets$"
+    "unit_documented_rings=^unit_presets$"
     "unit_store=^unit_allocations$"
     "unit_parts=^unit_(bench|codec|compose|conflict|core|env|log|partition|table|tool)$"
     "compositions=^(compositions|simulation)_"
@@ -55,8 +54,13 @@ if(KVILT_ONLY_TESTS) # a selection has few files for each executable, so more of
         "unit_store=^unit_(store|collections|golden)$|^compositions_")
 endif()
 
-# The quick suite uses the header-only library. All other tests use kvilt::compiled.
+# The quick suite. No process that builds it may need 2 GB of memory, which .ci/run checks. That limits a translation
+# unit to about a minute of g++'s time, so the files that match a row of `quick_units` form a unit of their own.
 set(quick_names "^quick_|^unit_(collections|golden)$")
+set(quick_units
+    "/unit/txn/"
+    "/unit/collections/(older_rows|upgrade)_test"
+    "/unit/collections/(index|oversized_entries|table)_test")
 
 # kvilt_add_test_files(<name> <variable> <sources>...): adds the sources to the executable <name>, or to the executable
 # that replaces it, and sets <variable> to that executable.
@@ -77,9 +81,22 @@ endfunction()
 
 # kvilt_test_executable(<name> <sources>...)
 function(kvilt_test_executable name)
-    kvilt_test_units(${name} units ${ARGN})
-    add_executable(${name} ${units})
+    set(sources ${ARGN})
+    add_executable(${name})
     if(name MATCHES "${quick_names}")
+        set_target_properties(${name} PROPERTIES KVILT_SMALL_HEAP ON)
+        foreach(row IN LISTS quick_units)
+            set(own ${sources})
+            list(FILTER own INCLUDE REGEX ${row})
+            list(FILTER sources EXCLUDE REGEX ${row})
+            list(FIND quick_units ${row} part)
+            kvilt_test_units(${name}_part${part} units ${own})
+            target_sources(${name} PRIVATE ${units})
+        endforeach()
+    endif()
+    kvilt_test_units(${name} units ${sources})
+    target_sources(${name} PRIVATE ${units})
+    if(name STREQUAL "quick_stores") # tests the header-only form, which is slower to compile
         target_link_libraries(${name} PRIVATE kvilt::kvilt)
     else()
         target_link_libraries(${name} PRIVATE kvilt::compiled)
@@ -212,7 +229,7 @@ foreach(kind compositions simulation remote)
     endforeach()
 endforeach()
 
-# One executable per file, so that the files compile in parallel.
+# One executable per file, so that the files compile in parallel and within the quick suite's memory.
 kvilt_test_files(sources quick/*_test.cpp)
 set(quick_files)
 foreach(source IN LISTS sources)
@@ -228,8 +245,10 @@ foreach(executable IN LISTS executables)
     kvilt_test_executable(${executable} ${files_in_${executable}})
 endforeach()
 
-# The README's test command builds the target `quick_tests` and runs the label `quick`.
+# The README's test command builds the target `quick_tests`, runs the label `quick`, and builds `quick_summary`.
 add_custom_target(quick_tests)
+add_custom_target(quick_summary COMMAND ${CMAKE_COMMAND} -D LOG=${CMAKE_BINARY_DIR}/Testing/Temporary/LastTest.log
+    -P ${CMAKE_CURRENT_SOURCE_DIR}/quick/summary.cmake)
 foreach(name IN LISTS unit_names quick_files)
     set(executable ${executable_of_${name}})
     set(labels unit)

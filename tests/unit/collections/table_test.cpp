@@ -172,7 +172,8 @@ TEST_CASE("a page token leads to the next page and to no other rows") {
             for (const Order& order : page.rows) ids.push_back(order.id);
             token = page.next;
             if (!token.empty()) CHECK(ids_in(ask(token)).size() == 6);
-            CHECK(token.find_first_not_of(collections::base64_digits) == std::string::npos);
+            const char* const url_safe = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+            CHECK(token.find_first_not_of(url_safe) == std::string::npos);
         } while (!token.empty());
         if (reverse) std::reverse(ids.begin(), ids.end());
         CHECK(ids == std::vector<std::int64_t>{1, 2, 3, 4, 5, 6, 7, 8, 9});

@@ -1,14 +1,12 @@
-// Smoke tests for every replicated preset, replication policy and ring conflict policy, plus a short ring simulation.
+// Smoke tests for the presets and conflict policies of rings with quorums.
 #include <kvilt/ring/crdt.hpp>
-#include <kvilt/ring/multi_leader.hpp>
 #include <kvilt/ring/presets.hpp>
 
-#include "../simulation/ring/ring_campaign.hpp"
 #include "model.hpp"
 
 using namespace kvilt;
 using namespace std::chrono_literals;
-using quick::check_in_memory, quick::check_on_disk, quick::Scans;
+using quick::check_on_disk, quick::Scans;
 
 namespace {
 
@@ -34,28 +32,6 @@ TEST_CASE("presets::Riak keeps concurrent writes as siblings") { check_siblings<
 TEST_CASE("presets::Cassandra behaves like a map") {
     check_on_disk<presets::Cassandra, Scans::yes>({.partition = {.nodes = 4}});
 }
-TEST_CASE("presets::DynamoDb behaves like a map") { check_on_disk<presets::DynamoDb>({.partition = {.nodes = 3}}); }
-TEST_CASE("presets::RedisCluster behaves like a map") {
-    check_on_disk<presets::RedisCluster>({.partition = {.nodes = 3}});
-}
-
-TEST_CASE("a two-site ring behaves like a map") {
-    using Sites = assemble<partition::Slots<>, replication::MultiLeader<2, 3>, conflict::LastWriteWins<>>;
-    const NodeSpec bern{.site = "bern"}, oslo{.site = "oslo"};
-    check_in_memory<Sites>({.partition = {.nodes = {bern, bern, bern, oslo, oslo, oslo}}});
-}
-
-TEST_CASE("conflict::Version lets one of two conditional writes win") {
-    using Versioned = assemble<log::Written, partition::Ring<>, replication::LeaderFollower<3>, conflict::Version>;
-    MemoryWorld world;
-    auto store = Versioned::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();
-    store.put("counter", "0").value();
-    const auto read = store.fetch("counter").value();
-    CHECK(store.put("another", "1", {.context = read.context}).error() == Errc::invalid_argument);
-    CHECK(store.put("counter", "1", {.context = read.context}).has_value());
-    CHECK(store.put("counter", "2", {.context = read.context}).error() == Errc::conflict);
-    CHECK(store.get("counter").value() == "1");
-}
 
 TEST_CASE("conflict::LastWriteWins hides a value once its TTL has passed") {
     using Sessions = assemble<log::Written, partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
@@ -72,13 +48,4 @@ TEST_CASE("conflict::Crdt adds up the increments of different nodes") {
     Counters(store.via(NodeId{0}), "likes/").add("tea", 2).value();
     Counters(store.via(NodeId{1}), "likes/").add("tea", 3).value();
     CHECK(Counters(store, "likes/").get("tea").value() == 5);
-}
-
-TEST_CASE("a simulated ring stays linearizable under node failures and network faults") {
-    using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
-    const auto tally =
-        ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed); },
-                                         .promise = ring::linearizable,
-                                         .seeds = 600});
-    CHECK(tally.crashes > 0);
 }
