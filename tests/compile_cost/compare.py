@@ -7,6 +7,8 @@
 Compiles the programs in bench/compiled/ and the README's first program. A figure is the peak memory of g++ with garbage
 collection disabled, as a percentage of the same figure for a file of standard headers. It tracks compile time and,
 unlike time, is the same in every run. To measure seconds, run bench/compile_time.
+
+Each line also shows the drift from baseline_0.14.0.txt, which --update leaves alone.
 """
 import os
 import pathlib

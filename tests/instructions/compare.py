@@ -5,7 +5,7 @@
     compare.py PROGRAM EXPECTED --update   replaces the expected figures
 
 The figures depend on the compiler, its flags and the standard library, but not on the machine. CMakeLists.txt fixes the
-flags.
+flags. Each line also shows the drift from baseline_0.14.0.txt, which --update leaves alone.
 """
 import pathlib
 import re
