@@ -116,7 +116,9 @@ private:
     }
 
     void open(std::uint32_t node, bool fresh) {
-        engine::OptionsOf<EnginePolicies> options{.log = {.sync = Sync::every_write}, .create = fresh};
+        engine::OptionsOf<EnginePolicies> options;
+        options.create = fresh;
+        options.log.sync = Sync::every_write;
         const Environment environment = worlds_[node]->environment();
         auto engine = engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
         const cluster::RingContext<Ring> context{placement_, *this, environment};

@@ -4,6 +4,7 @@
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/engine/monitor_of.hpp>
+#include <kvilt/detail/engine/open_options.hpp>
 #include <kvilt/log/concept.hpp>
 #include <kvilt/memtable/concept.hpp>
 #include <kvilt/table/concept.hpp>
@@ -79,15 +80,11 @@ struct ExpiryOptions {
 using ReserveUsers = std::atomic<unsigned>;
 
 template <class P>
-struct EngineOptions {
+struct EngineOptions : OpenOptions {
     typename P::MemTable::Options memtable{};
     typename P::LogKind::Options log{};
     typename P::Table::Options table{};
     std::size_t memory_bytes_max = 0; // 0 leaves each component with its own limit
-    bool read_only = false;
-    bool create = true;
-    bool error_if_exists = false;
-    std::uint64_t lock_wait_us = 0;
     // The slot and format name of each policy that stores data on disk. On open, they must match the manifest.
     std::vector<std::pair<std::string, std::string>> formats{};
     [[no_unique_address]] std::conditional_t<P::expires, ExpiryOptions<P>, NoOptions> expiry{};

@@ -106,7 +106,7 @@ private:
         const std::size_t always = formats.size(); // the formats added below are recorded only on first use
         if constexpr (P::expires) formats.emplace_back(expiry_format, "1");
         if constexpr (P::erases_ranges) formats.emplace_back(range_tombstone_format, "1");
-        KVILT_TRY_ASSIGN(known, open_store_directory(disk(), state_->options));
+        KVILT_TRY_ASSIGN(known, open_store_directory(disk(), state_->options, formats));
         for (std::size_t at = formats.size(); at-- > always;)
             if (!known || !has_format(disk().manifest->state().formats, formats[at].first.c_str()))
                 formats.erase(formats.begin() + static_cast<std::ptrdiff_t>(at));

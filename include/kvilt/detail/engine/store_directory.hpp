@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/engine/manifest.hpp>
+#include <kvilt/detail/engine/open_options.hpp>
 #include <kvilt/detail/engine/store_copies.hpp>
 #include <kvilt/detail/env/os_error.hpp>
 
@@ -60,15 +61,6 @@ KVILT_DECL Result<void> compare_formats(const std::string& directory, const Form
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDirectory& disk, LockMode mode,
                                                                  std::uint64_t wait_us);
 
-// The subset of EngineOptions that affects opening the directory.
-struct DirectoryOptions {
-    const Formats& formats;
-    bool create;
-    bool error_if_exists;
-    bool read_only;
-    std::uint64_t lock_wait_us;
-};
-
 // Returns the names of the store's files in a directory that is known to hold a store, which may be damaged.
 KVILT_DECL Result<std::vector<std::string>> list_store_files(FileSystem& files, const std::string& directory);
 
@@ -78,13 +70,7 @@ KVILT_DECL Result<std::vector<std::string>> list_store_files(FileSystem& files, 
 // Creates the directory if necessary and allowed, locks it, and reads the manifest. Returns false if it does not
 // contain a store yet and the caller may create one. Starts over if the directory is removed or replaced during the
 // wait for its lock, because the lock then belongs to a directory that the caller did not ask for.
-KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const DirectoryOptions& options);
-
-template <class Options>
-Result<bool> open_store_directory(StoreDirectory& disk, const Options& options) {
-    return open_store_directory(disk, DirectoryOptions{options.formats, options.create, options.error_if_exists,
-                                                       options.read_only, options.lock_wait_us});
-}
+KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const OpenOptions& options, const Formats& formats);
 
 } // namespace kvilt::engine
 

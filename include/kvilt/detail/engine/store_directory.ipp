@@ -133,7 +133,7 @@ KVILT_DECL std::unexpected<Error> store_exists(const std::string& directory) {
                    directory + " already holds a store: open it without .error_if_exists, or destroy() it first");
 }
 
-KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const DirectoryOptions& options) {
+KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const OpenOptions& options, const Formats& formats) {
     FileSystem& files = *disk.environment.files;
     disk.directory = files.absolute(disk.directory);
     const bool creates = options.create && !options.read_only;
@@ -148,14 +148,15 @@ KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const Directo
     disk.files = std::move(held);
     disk.environment.files = disk.files.get();
     const std::uint64_t begin_us = to_us(disk.environment.clock->monotonic_time());
-    auto lock = lock_directory(disk, options.read_only ? LockMode::shared : LockMode::exclusive, options.lock_wait_us);
-    if (options.lock_wait_us != 0 && disk.was_replaced(files)) {
+    const std::uint64_t wait_us = to_us(options.lock_timeout);
+    auto lock = lock_directory(disk, options.read_only ? LockMode::shared : LockMode::exclusive, wait_us);
+    if (wait_us != 0 && disk.was_replaced(files)) {
         const std::uint64_t waited_us = to_us(disk.environment.clock->monotonic_time()) - begin_us;
-        DirectoryOptions again = options;
-        again.lock_wait_us -= std::min(again.lock_wait_us, waited_us);
+        OpenOptions again = options;
+        again.lock_timeout = from_us(wait_us - std::min(wait_us, waited_us));
         if (lock) lock->reset();
         disk.environment.files = &files;
-        return open_store_directory(disk, std::as_const(again));
+        return open_store_directory(disk, again, formats);
     }
     if (!lock) return std::unexpected(std::move(lock).error());
     disk.lock = std::move(*lock);
@@ -164,7 +165,7 @@ KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const Directo
     if (!manifest) return std::unexpected(std::move(manifest).error());
     if (options.error_if_exists) return store_exists(disk.directory);
     disk.manifest = std::move(*manifest);
-    KVILT_TRY(compare_formats(disk, options.formats));
+    KVILT_TRY(compare_formats(disk, formats));
     return true;
 }
 

@@ -44,14 +44,8 @@ template <class C, class EnginePolicies>
 auto engine_options(const typename C::Options& options) {
     using Options = std::conditional_t<C::Replication::kind == ReplicationKind::none,
                                        engine::EngineOptions<EnginePolicies>, engine::OptionsOf<EnginePolicies>>;
-    Options chosen{.memtable = options.memtable,
-                   .log = options.log,
-                   .table = options.table,
-                   .memory_bytes_max = options.memory_bytes_max,
-                   .read_only = options.read_only,
-                   .create = options.create,
-                   .error_if_exists = options.error_if_exists,
-                   .lock_wait_us = to_us(options.lock_timeout)};
+    Options chosen{engine::OpenOptions::of(options), options.memtable, options.log, options.table,
+                   options.memory_bytes_max};
     if constexpr (EnginePolicies::on_disk) {
         const auto add = [&](std::string_view slot, std::string_view format) {
             if (!format.empty()) chosen.formats.emplace_back(slot, format);

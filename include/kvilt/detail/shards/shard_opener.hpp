@@ -35,7 +35,7 @@ public:
     }
 
     Result<std::vector<std::unique_ptr<Engine>>> open(const NodeList& nodes) {
-        KVILT_TRY_ASSIGN(known, engine::open_store_directory(disk_, options_));
+        KVILT_TRY_ASSIGN(known, engine::open_store_directory(disk_, options_, options_.formats));
         if constexpr (P::tables) KVILT_TRY(LoadMarker(*disk_.environment.files, disk_.directory).check_absent());
         engine::EngineOptions<P> each = engine::options_per_shard(options_, nodes.size());
         each.shards = nodes.size();

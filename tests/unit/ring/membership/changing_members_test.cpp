@@ -120,7 +120,9 @@ private:
     // A process that starts knows only what is on its disk.
     void open(Node& node, bool fresh) {
         node.placement = first_placement();
-        const engine::OptionsOf<EnginePolicies> options{.log = {.sync = Sync::every_write}, .create = fresh};
+        engine::OptionsOf<EnginePolicies> options;
+        options.create = fresh;
+        options.log.sync = Sync::every_write;
         const Environment environment = node.world->environment();
         auto engine = engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
         const cluster::RingContext<Ring> context{*node.placement, *this, environment, {}, {}, nullptr, &clock_};

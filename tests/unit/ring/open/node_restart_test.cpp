@@ -27,7 +27,9 @@ class SingleNode {
 public:
     SingleNode() { begin(true); }
     void begin(bool fresh) {
-        engine::OptionsOf<EnginePolicies> options{.memory_bytes_max = 1_MiB, .create = fresh};
+        engine::OptionsOf<EnginePolicies> options;
+        options.create = fresh;
+        options.memory_bytes_max = 1_MiB;
         const Environment environment = world_.environment();
         auto engine = engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
         const cluster::RingContext<Ring> context{placement_, network_, environment};

@@ -89,9 +89,7 @@ public:
     Result<void> open_directory(typename Ring::Partition::Options& partition) {
         if constexpr (P::on_disk) {
             options_.formats.emplace_back(engine::expiry_format, "1"); // accepted here, but recorded only on first use
-            KVILT_TRY(root_->open({options_.formats, options_.create, options_.error_if_exists, options_.read_only,
-                                   options_.lock_wait_us},
-                                  partition.nodes));
+            KVILT_TRY(root_->open(options_, options_.formats, partition.nodes));
             if (root_->manifest()) KVILT_TRY(compare_ring_formats<Ring>(*root_, options_, partition));
             options_.formats.pop_back();
             partition.nodes = directories_.with_stored_paths(partition.nodes);
