@@ -62,6 +62,10 @@ function(kvilt_find name header)
     add_library(kvilt::${name} INTERFACE IMPORTED GLOBAL)
     target_include_directories(kvilt::${name} SYSTEM INTERFACE ${KVILT_${name}_INCLUDE_DIR})
     target_link_libraries(kvilt::${name} INTERFACE ${libraries})
+    if(name MATCHES "^(lz4|zstd)$") # makes the algorithm available to a Database
+        string(TOUPPER KVILT_WITH_${name} macro)
+        target_compile_definitions(kvilt::${name} INTERFACE ${macro})
+    endif()
 endfunction()
 
 kvilt_find(xxhash xxhash.h) # used header-only, so there is nothing to link

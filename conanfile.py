@@ -94,6 +94,8 @@ class KviltConan(ConanFile):
             info = self.cpp_info.components[component]
             info.set_property("cmake_target_name", f"kvilt::{component}")
             info.requires = requires
+            if component in ("lz4", "zstd"):
+                info.defines = [f"KVILT_WITH_{component.upper()}"]
             info.bindirs = []
             info.libdirs = []
         self.cpp_info.components["kvilt"].system_libs = ["pthread"]

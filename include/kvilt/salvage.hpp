@@ -35,9 +35,8 @@ Result<Layout> layout_of(const typename S::Options& options) {
     using P = engine::EnginePolicies<typename C::MemTable, typename C::Log, typename C::Table, typename C::Conflict>;
     KVILT_TRY(C::validate(options));
     Layout layout{.formats = detail::engine_options<C, P>(options).formats,
-                  .decompressor = Decompressor::of<compression::None>(),
                   .allows_ttl = S::template has<Capability::expires>};
-    if constexpr (P::tables) layout.decompressor = Decompressor::of<typename C::Table::Compression>();
+    if constexpr (P::tables) layout.decompressor = compression::codecs_of<typename C::Table::Compression>(options.table.codecs);
     if constexpr (S::template has<Capability::sharded>) {
         const typename C::Partition::Map map(options.partition);
         for (const NodeSpec& node : map.nodes()) layout.shard_directories.push_back(node.directory);

@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/core/compression.hpp>
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/storage/epoch.hpp>
@@ -67,6 +68,8 @@ struct TableContext {
     std::string directory{};    ///< The directory that holds the files.
     std::uint64_t identity = 0; ///< The unique ID of the store, which is mixed into every checksum.
     bool read_only = false;     ///< If true, no file may be modified.
+    /// The algorithms of compression::Selectable, or null for none. The table policy sets this from its options.
+    const compression::Codecs* codecs = nullptr;
 };
 
 /// Statistics about the SSTables of one version, and about the block cache. The cache fields are 0 with reads::Mapped.

@@ -20,6 +20,9 @@ namespace kvilt::table {
 template <CompactionPolicy Compaction_, filter::FilterPolicy Filter_, compression::CompressionPolicy Compression_,
           reads::ReadsPolicy Reads_>
 struct LsmOf {
+    static_assert(!std::same_as<Compression_, compression::Selectable> || !std::same_as<Reads_, reads::Mapped>,
+                  "kvilt: compression::Selectable needs a block cache. Add reads::Mixed to table::Lsm.");
+
     using Compaction = Compaction_;   ///< The compaction strategy.
     using Filter = Filter_;           ///< The filter written to new SSTables.
     using Compression = Compression_; ///< The algorithm that compresses new blocks.
@@ -39,15 +42,21 @@ struct LsmOf {
     static constexpr Capabilities provides =
         Capabilities{Capability::tables} |
         (Compression::kind == compression::Kind::none ? Capabilities{} : Capabilities{Capability::compression}) |
-        (Reads::mapped ? Capabilities{} : Capabilities{Capability::block_cache});
+        (std::same_as<Reads, reads::Mapped> ? Capabilities{} : Capabilities{Capability::block_cache});
     /// This policy declares no requirements on the other policies.
     static constexpr Capabilities needs{};
     /// This policy stores data in SSTables.
     static constexpr bool present = true;
 
     /// Checks the options.
-    /// @retval Errc::invalid_option An option is outside the range documented in table::Options.
-    static Result<void> validate(const Options& options) { return check_options(options); }
+    /// @retval Errc::invalid_option An option is outside the range documented in table::Options, or does not apply to
+    ///     the compression policy.
+    static Result<void> validate(const Options& options) {
+        if (!std::same_as<Compression, compression::Selectable> && (options.compression || options.codecs != nullptr))
+            return failure(Errc::invalid_option, "table options",
+                           "compression and codecs need table::Lsm<compression::Selectable, reads::Mixed>");
+        return check_options(options);
+    }
 
     /// The set of SSTables of one engine. TablePolicy describes its operations.
     template <ThreadsTag Threads>
@@ -109,8 +118,8 @@ struct LsmParts {
 /// | --- | --- | --- |
 /// | Compaction | compaction::Lazy | compaction::Leveled, compaction::Tiered, compaction::Fluid |
 /// | Filter | filter::Locator | filter::Bloom, filter::None |
-/// | Compression | compression::None | compression::Lz4, compression::Zstd |
-/// | Reads | reads::Mapped | reads::Cached, which compression requires |
+/// | Compression | compression::None | compression::Lz4, compression::Zstd, compression::Selectable |
+/// | Reads | reads::Mapped | reads::Cached, reads::Mixed; compression requires one of these |
 ///
 /// You can reopen a store with different components, as long as it can still decompress the existing files.
 template <class... Parts>

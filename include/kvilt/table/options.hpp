@@ -4,9 +4,11 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/core/compression.hpp>
 #include <kvilt/core/result.hpp>
 
 #include <cstddef>
+#include <optional>
 
 namespace kvilt::table {
 
@@ -28,7 +30,8 @@ struct Options {
     std::size_t block_bytes = 0;
 
     /// The memory budget for SSTable blocks, filters and indexes in bytes, at least 64 KiB. A larger budget trades
-    /// memory for fewer disk reads and less decompression. Only reads::Cached uses this option.
+    /// memory for fewer disk reads and less decompression. reads::Mapped ignores this option, and
+    /// reads::Mixed applies it only to the blocks of compressed SSTables.
     ///
     /// Filters that do not fit in half of the budget are read in pages, like blocks. Indexes (about 1% of the data)
     /// always stay in memory, so a budget that is too small for them is exceeded; Stats::cache_bytes shows this.
@@ -40,6 +43,16 @@ struct Options {
     /// the runs would pay off. A higher value delays these merges, which saves writes but leaves reads slower for
     /// longer. Only stores with `threads::Many` use this option.
     std::size_t merge_after_reads = 16 << 10;
+
+    /// The algorithm that compresses new SSTables. Only compression::Selectable accepts this option.
+    ///
+    /// If it is not set, the store uses the algorithm of its newest SSTable, or none if it has no SSTable yet. Existing
+    /// SSTables keep their algorithm until a compaction rewrites them.
+    std::optional<compression::Kind> compression{};
+
+    /// The algorithms that compression::Selectable can read and write, such as `&compression::Linked::codecs`, or null
+    /// for none. The set must outlive the store.
+    const compression::Codecs* codecs = nullptr;
 };
 
 /// Checks the options of the LSM tree.

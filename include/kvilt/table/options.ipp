@@ -1,6 +1,7 @@
 // Definitions for options.hpp.
 #pragma once
 
+#include <kvilt/table/compression.hpp>
 #include <kvilt/table/options.hpp>
 
 namespace kvilt::table {
@@ -17,6 +18,13 @@ KVILT_DECL Result<void> check_options(const Options& options) {
                        "block_bytes must be 0 or a power of two from 512 bytes to 256 KiB");
     if (options.cache_bytes_max < 64_KiB)
         return failure(Errc::invalid_option, "table options", "cache_bytes_max must be 64 KiB or more");
+    const compression::Kind kind = options.compression.value_or(compression::Kind::none);
+    if (static_cast<std::size_t>(kind) >= compression::kinds)
+        return failure(Errc::invalid_option, "table options", "compression must be none, lz4 or zstd");
+    if (!compression::codecs_of<compression::Selectable>(options.codecs).has(kind))
+        return failure(Errc::invalid_option, "table options",
+                       "compression is " + std::string(name_of(kind)) + ", which is not available: " +
+                           kvilt::detail::how_to_link(kind) + "; a Store also needs the option table.codecs");
     return {};
 }
 

@@ -1,4 +1,4 @@
-// The two ways to read SSTable blocks: from a memory mapping, or through a block cache.
+// The ways to read SSTable blocks: from a memory mapping, through a block cache, or either, depending on the file.
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
@@ -7,6 +7,7 @@
 #include <kvilt/detail/table/cache/block_cache.hpp>
 #include <kvilt/table/reads_cached.hpp>
 #include <kvilt/table/reads_mapped.hpp>
+#include <kvilt/table/reads_mixed.hpp>
 
 #include <concepts>
 #include <cstddef>
@@ -58,7 +59,24 @@ struct Cached {
     using Blocks = table_file::CachedBlocks<Compression, Threads>;
 };
 
-/// A way for table::Lsm to read blocks: reads::Mapped or reads::Cached.
+/// Reads uncompressed SSTables like reads::Mapped, and the blocks of compressed SSTables like reads::Cached.
+///
+/// Filters and indexes are always mapped. The cache stays empty in a store without compressed SSTables, and each
+/// compressed SSTable keeps a file descriptor open.
+struct Mixed {
+    /// The name of this policy in diagnostics.
+    static constexpr std::string_view name = "reads::Mixed";
+    /// Every file is memory-mapped.
+    static constexpr bool mapped = true;
+    /// The cache of decompressed blocks, which all SSTables of an engine share.
+    template <ThreadsTag Threads>
+    using Cache = table_file::BlockCache<Threads>;
+    /// The internal reader for the blocks of one file.
+    template <class Compression, ThreadsTag Threads>
+    using Blocks = table_file::MixedBlocks<Compression, Threads>;
+};
+
+/// A way for table::Lsm to read blocks: reads::Mapped, reads::Cached or reads::Mixed.
 template <class R>
 concept ReadsPolicy = requires {
     { R::name } -> std::convertible_to<std::string_view>;

@@ -37,6 +37,7 @@ public:
     Result<std::uint64_t> open(const TableContext& context, const std::string& path) {
         KVILT_TRY_ASSIGN(file, context.environment.files->open(path, OpenMode::read));
         file_ = std::move(file);
+        codecs_ = &compression::codecs_of<Compression>(context.codecs);
         KVILT_TRY_ASSIGN(bytes, file_->size());
         file_bytes_ = bytes;
         return bytes;
@@ -99,8 +100,7 @@ public:
         if (trailer.compression != compression::Kind::none) {
             char* body = nullptr;
             Pin unpacked = Cache::allocate(trailer.body_bytes, body);
-            if (!compression::decompress<Compression>(trailer.compression, {data, trailer.payload_bytes}, body,
-                                                      trailer.body_bytes))
+            if (!(*codecs_)[trailer.compression].decompress({data, trailer.payload_bytes}, body, trailer.body_bytes))
                 return parts.corruption(offset, "the block cannot be decompressed");
             pin = std::move(unpacked);
             data = body;
@@ -122,6 +122,7 @@ public:
 private:
     std::shared_ptr<Cache> cache_;
     std::unique_ptr<File> file_;
+    const compression::Codecs* codecs_ = nullptr; // FileParts has checked that it has the file's algorithm
     std::uint64_t file_bytes_ = 0;
     Buffer tail_;
 };

@@ -46,6 +46,7 @@ public:
     struct Pin {};
     static constexpr bool stable_values = true;
     static constexpr bool checked_once = true;
+    static constexpr bool reads_in_place() noexcept { return true; }
 
     template <class NoCache>
     explicit MappedBlocks(const NoCache&) noexcept {}

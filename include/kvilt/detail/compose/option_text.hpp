@@ -98,6 +98,8 @@ std::string option_text(std::string_view name, const T& value) {
                            {{3'600'000'000, "h"}, {60'000'000, "min"}, {1'000'000, "s"}, {1'000, "ms"}}, "us");
     } else if constexpr (std::is_pointer_v<T>) {
         return value == nullptr ? "null" : "set";
+    } else if constexpr (requires { value.value_or(*value); }) {
+        return value ? option_text(name, *value) : "unset";
     } else if constexpr (std::is_convertible_v<T, std::string_view>) {
         return quoted_text(value);
     } else if constexpr (requires { value.begin() != value.end(); }) {

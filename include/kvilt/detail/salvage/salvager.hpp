@@ -23,7 +23,7 @@ struct Layout {
     engine::Formats formats{};
     std::vector<std::string> shard_directories{}; // empty if unsharded; an empty name means "shard-N"
     std::size_t catalogue_shard = 0;              // holds map_catalogue_key
-    Decompressor decompressor{};
+    compression::Codecs decompressor{};
     bool allows_ttl = true; // false if the composition is known and does not support TTLs
 };
 

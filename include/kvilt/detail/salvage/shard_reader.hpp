@@ -15,7 +15,7 @@ namespace kvilt::salvaging {
 class ShardReader {
 public:
     // `cleaned` means that the store has no SSTables.
-    ShardReader(FileSystem& files, Inventory inventory, Decompressor decompressor, bool cleaned)
+    ShardReader(FileSystem& files, Inventory inventory, compression::Codecs decompressor, bool cleaned)
         : files_(&files), inventory_(std::move(inventory)), decompressor_(decompressor), cleaned_(cleaned) {}
 
     // Calls `use` for each live key, in ascending order. May be called only once.
@@ -57,7 +57,7 @@ private:
 
     FileSystem* files_;
     Inventory inventory_;
-    Decompressor decompressor_;
+    compression::Codecs decompressor_;
     bool cleaned_;
 };
 

@@ -14,17 +14,6 @@
 
 namespace kvilt::salvaging {
 
-// A type-erased compression policy, so that the rest of salvage does not have to be a template.
-struct Decompressor {
-    bool (*reads)(compression::Kind) noexcept = nullptr;
-    bool (*decompress)(compression::Kind, Bytes, char*, std::size_t) = nullptr;
-
-    template <compression::CompressionPolicy C>
-    static Decompressor of() noexcept {
-        return {&compression::reads<C>, &compression::decompress<C>};
-    }
-};
-
 // A block ends with a trailer that holds its size, and its checksum is valid only at its original offset in its
 // original file. The scanner therefore needs no index: it tries every multiple of eight as the end of a block. The file
 // is open only during a call, because a store may have more files than a process can keep open.
@@ -36,7 +25,7 @@ public:
         std::optional<TableFile> listed{}; // as the manifest describes it
     };
 
-    KVILT_DECL TableScanner(FileSystem& files, Table table, std::uint64_t identity, Decompressor decompressor);
+    KVILT_DECL TableScanner(FileSystem& files, Table table, std::uint64_t identity, compression::Codecs decompressor);
 
     // Fills `records` from the next intact blocks, and adds any skipped ranges to `losses`. The records stay valid
     // until the next call. An empty `records` marks the end of the file, after which next() must not be called again.
@@ -60,7 +49,7 @@ private:
     FileSystem* files_;
     Table table_;
     std::uint64_t identity_;
-    Decompressor decompressor_;
+    compression::Codecs decompressor_;
     std::optional<table_file::Footer> footer_{};
     std::uint64_t searched_ = 0;       // all blocks that end at or before this offset have been found
     std::uint64_t taken_ = 0;          // the end of the last intact block

@@ -83,13 +83,15 @@ public:
     // Returns Errc::exists if a file with this number already exists. File numbers are never reused.
     static Result<TableBuilder> create(const TableContext& context, std::uint64_t number,
                                        const TableFileOptions& options = {}) {
-        const std::size_t block_bytes = options.block_bytes != 0 ? options.block_bytes : default_block_bytes;
+        const compression::Kind kind =
+            std::same_as<Compression, compression::Selectable> ? options.compression : Compression::kind;
+        const std::size_t block_bytes = options.block_bytes != 0 ? options.block_bytes : default_block_bytes(kind);
         if (block_bytes < TableFileOptions::block_bytes_min || block_bytes > TableFileOptions::block_bytes_max)
             return failure(Errc::invalid_option, "create SSTable",
                            "block_bytes is " + std::to_string(block_bytes) + "; it must be between 512 and 262144");
         std::string path = table_path(context, number) + options.suffix;
         KVILT_TRY_ASSIGN(file, context.environment.files->open(path, OpenMode::create));
-        return TableBuilder(context.identity, number, block_bytes,
+        return TableBuilder(context, number, block_bytes, kind,
                             {*context.environment.files, std::move(path), std::move(file)});
     }
 
@@ -140,12 +142,16 @@ public:
     Result<TableFile> finish(std::unique_ptr<File>* unsynced = nullptr);
 
 private:
-    static constexpr std::size_t default_block_bytes = Compression::kind == compression::Kind::none ? 4_KiB : 16_KiB;
+    static constexpr std::size_t default_block_bytes(compression::Kind kind) noexcept {
+        return kind == compression::Kind::none ? 4_KiB : 16_KiB;
+    }
     // Compression is a choice of space over speed, so it gets longer groups. See BlockBuilder.
-    static constexpr std::size_t key_bytes_per_entry = Compression::kind == compression::Kind::none ? 16 : 12;
+    static constexpr std::size_t key_bytes_per_entry(compression::Kind kind) noexcept {
+        return kind == compression::Kind::none ? 16 : 12;
+    }
 
-    TableBuilder(std::uint64_t identity, std::uint64_t number, std::size_t block_bytes, OutputFile output)
-        : identity_(identity), number_(number), output_(std::move(output)), block_(block_bytes, key_bytes_per_entry) {}
+    TableBuilder(const TableContext& context, std::uint64_t number, std::size_t block_bytes, compression::Kind kind, OutputFile output)
+        : identity_(context.identity), number_(number), kind_(kind), codecs_(&compression::codecs_of<Compression>(context.codecs)), output_(std::move(output)), block_(block_bytes, key_bytes_per_entry(kind)) {}
 
     // `order` is the result of comparing the record's key with the previous key.
     [[gnu::always_inline]] Result<void> check(const Record& record, int order) const {
@@ -181,6 +187,8 @@ private:
 
     std::uint64_t identity_;
     std::uint64_t number_;
+    compression::Kind kind_;
+    const compression::Codecs* codecs_;
     OutputFile output_;
     BlockBuilder block_;
     IndexBuilder index_;
@@ -201,10 +209,10 @@ Result<void> TableBuilder<Filter, Compression>::write_block() {
     key_last_ = block_.key_last();
     BlockTrailer trailer;
     std::string* stored = &block_.finish(trailer);
-    if constexpr (Compression::kind != compression::Kind::none) {
+    if (kind_ != compression::Kind::none) {
         const std::size_t worth = trailer.body_bytes - trailer.body_bytes / 8;
-        if (Compression::compress(*stored, packed_) && packed_.size() <= worth) {
-            trailer.compression = Compression::kind;
+        if ((*codecs_)[kind_].compress(*stored, packed_) && packed_.size() <= worth) {
+            trailer.compression = kind_;
             trailer.payload_bytes = packed_.size();
             stored = &packed_;
         }
@@ -225,7 +233,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
     KVILT_TRY(write_block());
     Footer footer;
     footer.format_version = block_.used_groups() ? version_with_groups : version_without_groups;
-    footer.compression = Compression::kind;
+    footer.compression = kind_;
     footer.single_version = single_version_;
     footer.number = number_;
     footer.identity = identity_;
@@ -237,7 +245,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
     footer.filter_bytes = built.bytes.size();
     KVILT_TRY_ASSIGN(filter_checksum, append(built.bytes));
     footer.filter_checksum = filter_checksum;
-    const std::string index = index_.finish(Compression::kind != compression::Kind::none);
+    const std::string index = index_.finish(kind_ != compression::Kind::none);
     if (index.empty()) return failure(Errc::full, "build SSTable", "the index keys of an SSTable cannot exceed 4 GiB");
     footer.index_bytes = index.size();
     KVILT_TRY_ASSIGN(index_checksum, append(index));

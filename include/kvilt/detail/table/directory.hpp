@@ -116,6 +116,9 @@ public:
 
     const Environment& environment() const noexcept { return context_.environment; }
 
+    // For compression::Selectable. Must precede the first create().
+    void compress_with(compression::Kind kind) noexcept { options_.compression = kind; }
+
     // Returns a file or run number that has not been used before.
     std::uint64_t allocate_number() noexcept { return number_last_.fetch_add(1) + 1; }
 

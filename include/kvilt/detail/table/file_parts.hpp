@@ -28,9 +28,8 @@ struct FileParts {
     KVILT_DECL Result<BlockTrailer> check_stored(std::size_t block, Bytes stored) const;
 
     // Reads and verifies the footer. The file must belong to this store and have the size recorded in the manifest.
-    // `reads` tells which compression types are supported.
     template <class Blocks>
-    Result<void> open(const TableContext& context, const TableFile& file, bool (*reads)(compression::Kind) noexcept,
+    Result<void> open(const TableContext& context, const TableFile& file, const compression::Codecs& codecs,
                       Blocks& blocks) {
         path = table_path(context, file.number);
         auto opened = blocks.open(context, path);
@@ -42,7 +41,7 @@ struct FileParts {
         const auto read = Footer::read(end, bytes);
         if (!read) return corruption(read.error());
         footer = *read;
-        return check_footer(context, file, reads(footer.compression));
+        return check_footer(context, file, codecs.has(footer.compression));
     }
 
     // Reads and verifies the filter, index and properties, and checks the properties against `file`. Returns the

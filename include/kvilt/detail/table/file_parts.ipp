@@ -71,7 +71,8 @@ KVILT_DECL Result<void> FileParts::check_footer(const TableContext& context, con
         return corruption("the file is a different SSTable of this store that has been renamed");
     if (!readable)
         return refuse(std::string("the file is compressed with ") + std::string(name_of(footer.compression)) +
-                      ": open the store with that compression policy");
+                      ": for a Database, " + kvilt::detail::how_to_link(footer.compression) +
+                      "; a Store needs that compression policy, or the option table.codecs");
     return {};
 }
 

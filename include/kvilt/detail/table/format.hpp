@@ -38,6 +38,7 @@ struct TableFileOptions {
     // gets a block of its own.
     std::size_t block_bytes = 0;
     const char* suffix = ""; // appended to the file name
+    compression::Kind compression = compression::Kind::none; // for compression::Selectable
 
     static constexpr std::size_t block_bytes_min = 512;
     static constexpr std::size_t block_bytes_max = std::size_t{256} << 10;

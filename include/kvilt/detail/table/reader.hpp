@@ -43,7 +43,7 @@ public:
     static Result<std::shared_ptr<TableReader>> open(const TableContext& context, const TableFile& file,
                                                      std::shared_ptr<Cache> cache) {
         std::shared_ptr<TableReader> reader(new TableReader(context, file, std::move(cache)));
-        KVILT_TRY(reader->parts_.open(context, file, compression::reads<Compression>, reader->blocks_));
+        KVILT_TRY(reader->parts_.open(context, file, compression::codecs_of<Compression>(context.codecs), reader->blocks_));
         if constexpr (!Reads::mapped) reader->metadata_.reserve_index(reader->parts_, reader->blocks_);
         return reader;
     }
@@ -160,6 +160,7 @@ public:
     }
 
     const TableFile& file() const noexcept { return file_; }
+    compression::Kind compressed_with() const noexcept { return parts_.footer.compression; }
     bool single_version() const noexcept { return parts_.footer.single_version; } // no key has two versions
 
     // Rereads the whole file, bypassing the block cache, and verifies every byte and the order of the entries. Returns
@@ -194,7 +195,7 @@ private:
     Result<std::uint64_t> verify_file() const {
         Blocks blocks{std::shared_ptr<Cache>()};
         FileParts parts;
-        KVILT_TRY(parts.open(context_, file_, compression::reads<Compression>, blocks));
+        KVILT_TRY(parts.open(context_, file_, compression::codecs_of<Compression>(context_.codecs), blocks));
         KVILT_TRY(parts.load(file_, blocks));
         KVILT_TRY(blocks.prepare(parts));
         TableFile counted;

@@ -100,6 +100,7 @@ public:
             files.emplace_back(std::move(reader), file.level, file.run);
         }
         tables->current_ = new Version(std::move(files), tables->limits_);
+        if constexpr (std::same_as<Compression, compression::Selectable>) tables->choose_compression();
         KVILT_TRY(tables->check_runs());
         return tables;
     }
@@ -111,6 +112,13 @@ public:
     void remove_leftovers() { directory_.remove_leftovers(); }
 
     const Version* current() const noexcept { return current_; }
+
+    // Whether the values of this particular store are stable, although `stable_values` is false.
+    bool has_stable_values() const noexcept
+        requires(std::same_as<Compression, compression::Selectable> && Reads::mapped)
+    {
+        return !uses_compression_;
+    }
 
     // The next Version, built but not yet installed. Every file that the edit adds must either be one that it also
     // removes (a move), or be the output of a flush, compaction or bulk load in this directory.
@@ -424,8 +432,26 @@ private:
                                      .runs_upper = Compaction::runs_upper,
                                      .runs_last = Compaction::runs_last,
                                      .level_bytes_base = options.level_bytes_base},
-          directory_(context, {.block_bytes = options.block_bytes},
+          directory_(with_codecs(context, options), {.block_bytes = options.block_bytes},
                      std::make_shared<typename Directory::Cache>(options.cache_bytes_max)) {}
+
+    static TableContext with_codecs(TableContext context, const Options& options) {
+        context.codecs = options.codecs;
+        return context;
+    }
+
+    // Unless the options name an algorithm, the store continues with that of its newest file.
+    void choose_compression() noexcept {
+        const Reader* newest = nullptr;
+        for (const auto& file : current_->open_files()) {
+            uses_compression_ |= file.reader->compressed_with() != compression::Kind::none;
+            if (newest == nullptr || file.reader->file().number > newest->file().number) newest = file.reader.get();
+        }
+        const compression::Kind kind =
+            options_.compression.value_or(newest != nullptr ? newest->compressed_with() : compression::Kind::none);
+        uses_compression_ |= kind != compression::Kind::none;
+        directory_.compress_with(kind);
+    }
 
     // Checks that the files within each run do not overlap. If they did, lookups would miss keys.
     Result<void> check_runs() const {
@@ -556,6 +582,7 @@ private:
     LevelLimits limits_;
     Directory directory_;
     const Version* current_ = nullptr;
+    bool uses_compression_ = false; // set only by choose_compression()
     Files unchecked_;                      // newly written files whose blocks are not all verified yet
     std::size_t next_unchecked_block_ = 0; // the next block to verify in unchecked_.back()
     FullCompaction last_full_compaction_{};

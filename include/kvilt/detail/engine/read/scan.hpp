@@ -7,6 +7,7 @@
 #include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/core/view_or_copy.hpp>
 #include <kvilt/detail/engine/read/scan_source.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
@@ -122,7 +123,14 @@ private:
             return true;
     }
     // Holds a value or stamp while the merge moves on. Keys need no copy, because they are held for only one step.
-    using Held = std::conditional_t<stable_values(), Bytes, std::string>;
+    static constexpr bool may_be_stable = requires(const State<P>& state) { state.tables->has_stable_values(); };
+    using Held = std::conditional_t<may_be_stable, detail::ViewOrCopy, std::conditional_t<stable_values(), Bytes, std::string>>;
+    [[gnu::always_inline]] void hold(Held& held, Bytes bytes) {
+        if constexpr (may_be_stable)
+            held.assign(bytes, !state_->tables->has_stable_values());
+        else
+            held = bytes;
+    }
 
     // Compares the last eight bytes first, because adjacent keys usually share a prefix. Whether their sizes are equal
     // is unpredictable, so the sizes get no branch of their own.
@@ -394,9 +402,9 @@ private:
     bool is_at_saved_key() const { return merge_.valid() && keys_equal(merge_.record().key, key_); }
 
     [[gnu::always_inline]] void save(const Record& record) {
-        value_ = record.cell.value;
+        hold(value_, record.cell.value);
         reverse_source_ = record.cell.stamp.data();
-        if constexpr (P::Conflict::stamp_bytes != 0 || P::expires) stamp_ = record.cell.stamp;
+        if constexpr (P::Conflict::stamp_bytes != 0 || P::expires) hold(stamp_, record.cell.stamp);
     }
 
     // The general case of next_backwards(). `is_saved` tells whether a live version of key_ has just been saved.

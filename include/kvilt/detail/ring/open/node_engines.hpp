@@ -403,11 +403,11 @@ private:
         return std::unique_ptr<FileSystem>();
     }
 
-    static salvaging::Decompressor decompressor() {
+    compression::Codecs decompressor() const {
         if constexpr (requires { typename P::Table::Compression; })
-            return salvaging::Decompressor::of<typename P::Table::Compression>();
+            return compression::codecs_of<typename P::Table::Compression>(options_.table.codecs);
         else
-            return salvaging::Decompressor::of<compression::None>();
+            return {};
     }
 
     // Damaged nodes may be the only ones to know that another node is outdated.

@@ -24,7 +24,7 @@ public:
     struct Access {
         std::unique_ptr<FileSystem> files{};
         std::string directory{};
-        salvaging::Decompressor decompressor{};
+        compression::Codecs decompressor{};
         bool has_tables = false;
         bool accepts_stale = false; // withholds nothing because of a loss whose keys are unknown
         // These two are empty if the node is down. flush() returns whether all earlier writes are now in SSTables.

@@ -1,0 +1,79 @@
+// The block reader behind reads::Mixed.
+#pragma once
+
+#include <kvilt/detail/core/hide_macros.def>
+
+#include <kvilt/table/reads_cached.hpp>
+#include <kvilt/table/reads_mapped.hpp>
+
+#include <memory>
+#include <string>
+#include <utility>
+
+/// @cond
+namespace kvilt::table_file {
+
+// Maps every file, but leaves the blocks of a compressed file to CachedBlocks. The inherited prefetches then go to the
+// wrong places, which is harmless.
+template <class Compression, class Threads>
+class MixedBlocks : public MappedBlocks {
+    using Cached = CachedBlocks<Compression, Threads>;
+
+public:
+    using Pin = typename Cached::Pin;
+    static constexpr bool stable_values = false;
+
+    explicit MixedBlocks(std::shared_ptr<typename Cached::Cache> cache) noexcept
+        : MappedBlocks(cache), cached_(std::move(cache)) {}
+
+    // FileParts::open() reports a damaged footer afterwards.
+    Result<std::uint64_t> open(const TableContext& context, const std::string& path) {
+        KVILT_TRY_ASSIGN(bytes, MappedBlocks::open(context, path));
+        if (bytes < Footer::bytes) return bytes;
+        KVILT_TRY_ASSIGN(end, tail(path, bytes - Footer::bytes));
+        const auto footer = Footer::read(end, bytes);
+        in_place_ = !footer || footer->compression == compression::Kind::none;
+        if (!in_place_) KVILT_TRY(cached_.open(context, path));
+        return bytes;
+    }
+
+    bool reads_in_place() const noexcept { return in_place_; }
+    bool watches(std::uint64_t sample) const noexcept { return MappedBlocks::watches(sample) && in_place_; }
+
+    Result<BlockView> block(const FileParts& parts, std::size_t block, Pin& pin, reads::CacheUse use = {}) const {
+        MappedBlocks::Pin none;
+        return in_place_ ? MappedBlocks::block(parts, block, none) : cached_block(parts, block, pin, use);
+    }
+    Result<void> entry(const FileParts& parts, std::uint64_t address, Bytes key, Record& record, Pin& pin) const {
+        MappedBlocks::Pin none;
+        if (in_place_) [[likely]]
+            return MappedBlocks::entry(parts, address, key, record, none);
+        return cached_entry(parts, address, key, record, pin);
+    }
+    Result<BlockView> verify(const FileParts& parts, std::size_t block, Pin& pin) const {
+        MappedBlocks::Pin none;
+        return in_place_ ? MappedBlocks::verify(parts, block, none) : cached_.verify(parts, block, pin);
+    }
+    Result<std::size_t> check_ahead(const FileParts& parts, std::size_t first, std::size_t bytes) const {
+        return in_place_ ? MappedBlocks::check_ahead(parts, first, bytes) : parts.index.blocks();
+    }
+
+private:
+    // Not inlined, so that the read path of an uncompressed store stays small.
+    [[gnu::noinline]] Result<BlockView> cached_block(const FileParts& parts, std::size_t block, Pin& pin,
+                                                     reads::CacheUse use) const {
+        return cached_.block(parts, block, pin, use);
+    }
+    [[gnu::noinline]] Result<void> cached_entry(const FileParts& parts, std::uint64_t address, Bytes key,
+                                                Record& record, Pin& pin) const {
+        return cached_.entry(parts, address, key, record, pin);
+    }
+
+    bool in_place_ = true;
+    Cached cached_;
+};
+
+} // namespace kvilt::table_file
+/// @endcond
+
+#include <kvilt/detail/core/restore_macros.def>
