@@ -39,7 +39,7 @@ Result<void> back_up(const std::string& directory, const std::string& backups, s
     kvilt::Backups all(real_path(backups));
     Progress progress;
     all.on_progress(std::ref(progress));
-    KVILT_TRY_ASSIGN(made, store->back_up(all, real_path(directory)));
+    KVILT_TRY_ASSIGN(made, all.add(store->handle()));
     progress.end();
     if (keep > 0) KVILT_TRY(all.keep_last(keep));
     std::cout << "created backup " << made.number << ": " << made.bytes << " bytes in total, " << made.written_bytes

@@ -70,7 +70,7 @@ private:
         explicit Backend(std::unique_ptr<Store> store) : store_(std::move(store)) {
             static_assert(kvilt::Backend<Backend>);
         }
-        Result<void> close() { return store_->close(); }
+        Result<void> close() { return store_->handle().close(); }
 
         // The key space argument is ignored, because a copy always reads all keys, including the rows of maps and
         // tables.

@@ -134,7 +134,7 @@ Result<void> import_rows(const std::string& directory, const std::string& name) 
         progress.count(rows);
     }
     progress.end();
-    KVILT_TRY(store->close());
+    KVILT_TRY(store->handle().close());
     if (!written)
         return refuse_import(written.error().code, "input row " + std::to_string(rows + 1) + ": " +
                                                        written.error().reason() + "; all earlier rows were imported");

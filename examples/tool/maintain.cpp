@@ -29,9 +29,9 @@ struct Grouped : std::numpunct<char> { // 1,234,567
 Result<void> compact(const std::string& directory) {
     KVILT_TRY_ASSIGN(store, Store::open(directory, Access::compact));
     KVILT_TRY_ASSIGN(before, store->verify()); // never compact a corrupt store
-    const auto compacted = store->compact();
+    const auto compacted = store->handle().compact();
     const auto after = store->verify();
-    KVILT_TRY(store->close());
+    KVILT_TRY(store->handle().close());
     KVILT_TRY(compacted);
     KVILT_TRY(after);
     std::cout << "compacted the store from " << before << " bytes to " << *after << " bytes\n";

@@ -1,6 +1,6 @@
 // Opens a store after working out its policies from the manifest.
 #include <kvilt/detail/engine/manifest.hpp>
-#include <kvilt/detail/log/segment_file.hpp>
+#include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/secondary/frozen_files.hpp>
 #include <kvilt/detail/table/format.hpp>
 #include <kvilt/env/posix.hpp>
@@ -39,7 +39,7 @@ std::size_t count_shards(const std::string& layout, const std::vector<std::strin
     return count;
 }
 
-// The tool writes SSTables without compression and with the default filter. Rejects a store that uses other settings,
+// The tool writes SSTables with the default filter. Rejects a store that uses another one,
 // because the application would have to rewrite those files.
 Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory) {
     using kvilt::table_file::Footer;
@@ -51,12 +51,10 @@ Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory
         KVILT_TRY(file->read_at(std::max<std::uint64_t>(table.bytes, end.size()) - end.size(), end.data(), end.size()));
         const auto footer = Footer::read(end, table.bytes);
         if (!footer) return refuse(Errc::corruption, path + ": " + footer.error());
-        const bool usual =
-            footer->filter == kvilt::filter::Kind::locator || footer->filter == kvilt::filter::Kind::locator_wide;
-        if (usual && footer->compression == kvilt::compression::Kind::none) continue;
-        return refuse(Errc::incompatible, directory + " has SSTables that use " +
-                                              (usual ? "compression" : "a non-default filter") +
-                                              ", so you must compact it from your program");
+        if (footer->filter != kvilt::filter::Kind::locator && footer->filter != kvilt::filter::Kind::locator_wide)
+            return refuse(Errc::incompatible,
+                          directory +
+                              " has SSTables that use a non-default filter, so you must compact it from your program");
     }
     return {};
 }
@@ -72,10 +70,7 @@ Result<void> check_writable(kvilt::FileSystem& files, const std::string& directo
     for (std::size_t shard = 0; access == Access::compact && shard < std::max<std::size_t>(partition.shards, 1);
          ++shard)
         KVILT_TRY(check_tables(files, directory + (partition.shards > 0 ? "/shard-" + std::to_string(shard) : "")));
-    const std::string first = directory + (partition.shards > 0 ? "/shard-0" : "");
-    KVILT_TRY_ASSIGN(has_history, kvilt::log::detail::has_claimed_history(files, first));
-    if (!has_history) return {};
-    return refuse(Errc::incompatible, directory + " keeps history for a change feed, so the tool cannot write to it");
+    return {};
 }
 
 // Captures the files of a store without locking it, so that a program can keep it open, or open it at any time.
@@ -94,14 +89,16 @@ Result<std::unique_ptr<kvilt::secondary::FrozenFiles>> freeze(kvilt::FileSystem&
     return kvilt::secondary::FrozenFiles::take(files, directories);
 }
 
-Result<std::unique_ptr<Store>> open_engines(const std::string& directory, Formats formats,
-                                            const StoredPartition::Options& partition, Access access,
-                                            const kvilt::Environment& environment) {
+Result<std::unique_ptr<Store>> open_store(const std::string& directory, Formats formats,
+                                          const StoredPartition::Options& partition, Access access,
+                                          const kvilt::Environment& environment) {
     const bool tables = format_of(formats, "table") != "none";
     std::erase_if(formats, [](const auto& one) { // the engine adds these markers itself
         return one.first == kvilt::engine::expiry_format || one.first == kvilt::engine::range_tombstone_format;
     });
-    return (tables ? open_with_tables : open_without_tables)(directory, formats, partition, access, environment);
+    KVILT_TRY_ASSIGN(
+        handle, (tables ? open_with_tables : open_without_tables)(directory, formats, partition, access, environment));
+    return std::make_unique<Store>(std::move(handle));
 }
 
 } // namespace
@@ -126,16 +123,6 @@ Result<std::size_t> find_shards(kvilt::FileSystem& files, const std::string& dir
         return refuse(Errc::incompatible, directory + " keeps its shards in custom directories, which the tool cannot "
                                                       "locate: take a checkpoint and read that instead");
     return count_shards(format_of(formats, "partition layout"), names);
-}
-
-Result<void> Store::apply(const std::vector<std::string>& erased, const std::vector<Pair>& put) {
-    kvilt::Batch batch;
-    for (const std::string& key : erased) batch.add({.key = key, .cell = {.kind = kvilt::Kind::tombstone}});
-    for (const Pair& pair : put) {
-        const kvilt::DeadlineStamp stamp(pair.deadline);
-        batch.add({.key = pair.key, .cell = {.stamp = stamp.bytes(), .value = pair.value}});
-    }
-    return apply(batch);
 }
 
 Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access access) {
@@ -185,7 +172,7 @@ Result<std::unique_ptr<Store>> Store::open_node(const std::string& directory) {
     KVILT_TRY_ASSIGN(frozen, freeze(*environment.files, directory));
     environment.files = frozen.get();
     KVILT_TRY_ASSIGN(manifest, kvilt::engine::Manifest::read(environment, directory));
-    return open_engines(directory, manifest.state().formats, {.shards = 0}, Access::read, environment);
+    return open_store(directory, manifest.state().formats, {.shards = 0}, Access::read, environment);
 }
 
 Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, Access access,
@@ -206,9 +193,12 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
     const StoredPartition::Options partition{format_of(formats, "partition layout"), shards};
     if (access != Access::read) KVILT_TRY(check_writable(files, directory, formats, partition, access));
     if (access != Access::read) lock = nullptr; // the engine takes its own lock
-    KVILT_TRY_ASSIGN(store, open_engines(directory, formats, partition, access, environment));
+    KVILT_TRY_ASSIGN(store, open_store(directory, formats, partition, access, environment));
     store->formats_ = manifest->state().formats;
     store->shards_ = shards;
+    // Only the first shard records the marker.
+    KVILT_TRY_ASSIGN(first, kvilt::engine::Manifest::read(environment, directory + (shards > 0 ? "/shard-0" : "")));
+    store->has_ttls_ = kvilt::engine::has_format(first.state().formats, kvilt::engine::expiry_format);
     return store;
 }
 

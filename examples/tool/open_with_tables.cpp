@@ -1,15 +1,14 @@
 // Instantiates the engine for stores that have SSTables, with or without a WAL.
 #include <kvilt/table/lsm.hpp>
 
-#include "any_compression.hpp"
-#include "engine_store.hpp"
+#include "open_engines.hpp"
 #include <chrono>
 
 namespace tool {
 
 namespace {
 
-using StoreWithTables = EngineStore<kvilt::table::Lsm<AnyCompression, kvilt::reads::Cached>>;
+using Lsm = kvilt::table::Lsm<kvilt::compression::Selectable, kvilt::reads::Cached>;
 
 std::string key_of(std::uint64_t number) {
     std::string key = std::to_string(number);
@@ -27,16 +26,16 @@ kvilt::Result<double> speed_of(std::uint64_t count, Act act) {
 
 } // namespace
 
-kvilt::Result<std::unique_ptr<Store>> open_with_tables(const std::string& directory, const Formats& formats,
-                                                       const StoredPartition::Options& partition, Access access,
-                                                       const kvilt::Environment& environment) {
-    return StoreWithTables::open(directory, formats, partition, access, environment);
+kvilt::Result<Handle> open_with_tables(const std::string& directory, const Formats& formats,
+                                       const StoredPartition::Options& partition, Access access,
+                                       const kvilt::Environment& environment) {
+    return open_engines<Lsm>(directory, formats, partition, access, environment);
 }
 
 kvilt::Result<Speeds> measure_speeds(const std::string& directory, std::uint64_t rows, std::size_t value_bytes) {
     constexpr std::uint64_t syncs = 200;
     const kvilt::Environment& environment = kvilt::Environment::system();
-    KVILT_TRY_ASSIGN(engine, StoreWithTables::Engine::open({}, directory, environment));
+    KVILT_TRY_ASSIGN(engine, kvilt::engine::Engine<Policies<Lsm>>::open({}, directory, environment));
     std::string value(value_bytes, 'v');
     const auto any = [rows](std::uint64_t n) { return key_of(kvilt::mix(n) % rows); };
     KVILT_TRY_ASSIGN(

@@ -3,10 +3,10 @@
 #include <kvilt/detail/salvage/salvager.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/partition/single.hpp>
+#include <kvilt/table/compression_linked.hpp>
 #include <kvilt/table/lsm.hpp>
 #include <kvilt/table/none.hpp>
 
-#include "any_compression.hpp"
 #include "commands.hpp"
 #include "store.hpp"
 #include <filesystem>
@@ -43,7 +43,7 @@ kvilt::Result<void> salvage(const std::string& store, const std::string& to, con
                               from + " belongs to a ring: call repair() or rebuild() from your program to restore the "
                                      "damaged node from the other replicas");
     Layout layout{.formats = stored.empty() ? assumed_formats(choices) : stored,
-                  .decompressor = Decompressor::of<AnyCompression>()};
+                  .decompressor = kvilt::compression::Linked::codecs};
     KVILT_TRY_ASSIGN(shards, find_shards(files, from, layout.formats));
     layout.shard_directories.resize(shards);
     if (shards != 0) {

@@ -6,6 +6,7 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/database/handle.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include "source.hpp"
@@ -15,12 +16,6 @@
 #include <string>
 #include <utility>
 #include <vector>
-
-namespace kvilt {
-class Backups;
-class FileSystem;
-struct Backup;
-} // namespace kvilt
 
 namespace tool {
 
@@ -99,9 +94,15 @@ protected:
     std::size_t shards_ = 0;
 };
 
-// An unreplicated store.
-class Store : public StoreReader {
+using Handle = kvilt::BasicDatabase<kvilt::Capability::ordered_keys, kvilt::Capability::ordered_placement,
+                                    kvilt::Capability::durable, kvilt::Capability::syncs, kvilt::Capability::expires,
+                                    kvilt::Capability::batches>;
+
+// An unreplicated store. Unlike its Handle, it also shows and accepts the raw rows of maps and tables.
+class Store final : public StoreReader {
 public:
+    explicit Store(Handle handle) : handle_(std::move(handle)) {}
+
     // Access::read never modifies a file and takes no lock. It sees what has been written to disk so far.
     //
     // Fails with Errc::not_found, locked, corruption or io. Fails with Errc::incompatible if the tool cannot read or
@@ -111,22 +112,28 @@ public:
     // Opens one node of a ring for reading. Its cursors return the stored keys and stamps: see docs/formats/stamps.md.
     static kvilt::Result<std::unique_ptr<Store>> open_node(const std::string& directory);
 
-    // Whether a value with a TTL was ever written. From then on, only a program with TTL support can open the store.
-    virtual bool has_ttls() const = 0;
-    // `location` is the store's real absolute path. It identifies the store in the list of backups.
-    virtual kvilt::Result<kvilt::Backup> back_up(kvilt::Backups& to, const std::string& location) = 0;
+    std::unique_ptr<Cursor> scan(kvilt::Range range) const override;
+    std::unique_ptr<Cursor> scan_shard(std::size_t shard) const override;
+    kvilt::Result<std::uint64_t> verify() const override { return handle_.verify(); }
+    DiskUse disk_use() const override;
+
+    // Whether a value with a TTL had been written when the store was opened. If so, only a program with TTL support
+    // can open it.
+    bool has_ttls() const noexcept { return has_ttls_; }
 
     // Applies the batch atomically. Requires Access::write.
-    virtual kvilt::Result<void> apply(const kvilt::Batch& batch) = 0;
+    kvilt::Result<void> apply(const kvilt::Batch& batch);
     kvilt::Result<void> apply(const std::vector<std::string>& erased, const std::vector<Pair>& put);
-    // Reclaims the space used by erased and overwritten data. Requires Access::compact.
-    virtual kvilt::Result<void> compact() = 0;
-    // Makes all writes durable and closes the store.
-    virtual kvilt::Result<void> close() = 0;
+
+    // For backups, for compact(), which requires Access::compact, and for close().
+    Handle& handle() noexcept { return handle_; }
 
 private:
     static kvilt::Result<std::unique_ptr<Store>> open_files(const std::string& directory, Access access,
                                                             const kvilt::Environment& environment);
+
+    Handle handle_;
+    bool has_ttls_ = false;
 };
 
 // Throughput in calls per second, or in rows per second for scans.
@@ -140,14 +147,14 @@ struct Speeds {
 // Creates a store with `rows` rows and benchmarks it.
 kvilt::Result<Speeds> measure_speeds(const std::string& directory, std::uint64_t rows, std::size_t value_bytes);
 
-// These functions open a store with and without SSTables, respectively (see engine_store.hpp). `partition.shards` is 0
+// These functions open a store with and without SSTables, respectively (see open_engines.hpp). `partition.shards` is 0
 // if the store is not sharded.
-kvilt::Result<std::unique_ptr<Store>> open_with_tables(const std::string& directory, const Formats& formats,
-                                                       const StoredPartition::Options& partition, Access access,
-                                                       const kvilt::Environment& environment);
-kvilt::Result<std::unique_ptr<Store>> open_without_tables(const std::string& directory, const Formats& formats,
-                                                          const StoredPartition::Options& partition, Access access,
-                                                          const kvilt::Environment& environment);
+kvilt::Result<Handle> open_with_tables(const std::string& directory, const Formats& formats,
+                                       const StoredPartition::Options& partition, Access access,
+                                       const kvilt::Environment& environment);
+kvilt::Result<Handle> open_without_tables(const std::string& directory, const Formats& formats,
+                                          const StoredPartition::Options& partition, Access access,
+                                          const kvilt::Environment& environment);
 
 // `source.directory` is absolute. `identity` is from the ring's manifest, or 0 if that is lost.
 kvilt::Result<std::unique_ptr<StoreReader>> open_ring(const Source& source, const Formats& formats,

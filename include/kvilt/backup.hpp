@@ -8,8 +8,8 @@
 #include <kvilt/detail/backup/backup_nodes.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
-#include <kvilt/detail/engine/engine.hpp>
-#include <kvilt/detail/engine/live_files.hpp>
+#include <kvilt/detail/engine/any_engines.hpp>
+#include <kvilt/detail/engine/backup_files.hpp>
 #include <kvilt/detail/table/verify_checksums.hpp>
 #include <kvilt/env/posix.hpp>
 
@@ -61,7 +61,7 @@ public:
     explicit Backups(const std::string& directory, const Environment& environment = Environment::system())
         : environment_(environment), directory_(environment.files->absolute(directory)) {}
 
-    /// Adds a consistent point-in-time backup of `store`, including all its shards, while other threads keep using it.
+    /// Adds a consistent point-in-time backup of a Database or Store, with all its shards, while others keep using it.
     ///
     /// The call reads all of the store's files, but writes only the data that the previous backup lacks: the new part
     /// of the write-ahead log (WAL), and any SSTables created since. It verifies the checksums of everything that it
@@ -75,27 +75,29 @@ public:
     ///     backup came from another copy of this store that still exists. If the original store is gone, a store
     ///     restored from its backups can keep using the same backup directory.
     /// @retval Errc::locked Another operation is using the backup directory.
-    /// @retval Errc::invalid_argument The backup directory is inside the store's directory.
+    /// @retval Errc::invalid_argument The backup directory is inside the store's directory, or `store` is a Database
+    ///     that wraps a remote or replicated store.
     /// @retval Errc::unavailable No node of the ring is running.
-    /// @retval Errc::read_only The store has no WAL and must be flushed, but an earlier write failed.
+    /// @retval Errc::read_only The store has no WAL and must be flushed, but an earlier write failed; or `store` is a
+    ///     secondary.
     /// @retval Errc::full There is not enough disk space. The partial backup is removed.
     /// @retval Errc::io A file operation failed.
     /// @retval Errc::closed The store is closed.
     template <class S>
     [[nodiscard]] Result<Backup> add(S& store) {
-        static_assert(!S::template has<Capability::type_erased>,
-                      "kvilt: Backups cannot back up a Database. Call checkpoint(), or open its directory as a "
-                      "concrete store, such as kvilt::DefaultStore.");
+        using Backend = detail::BackendIn<S>;
+        static_assert(
+            !Provides<Backend, Capability::type_erased> || Provides<Backend, Capability::durable, Capability::syncs>,
+            "kvilt: a backup needs a Database, or a BasicDatabase with Capability::durable and Capability::syncs.");
         KVILT_TRY(detail::BackendAccess::check(store));
         auto& backend = detail::BackendAccess::backend(store);
-        const detail::RunningCallback running(&backend); // for on_progress()
-        using Backend = std::remove_reference_t<decltype(backend)>;
+        const detail::RunningCallback running(detail::identity_of(backend)); // for on_progress()
         if constexpr (Provides<Backend, Capability::replicated>) {
             return add_nodes(backend);
         } else {
-            if constexpr (!Provides<Backend, Capability::durable>) // without a WAL, only flushed data is on disk
-                if (!backend.opened_read_only()) KVILT_TRY(backend.flush());
-            return add_shards(backend);
+            engine::StoreFiles files;
+            KVILT_TRY(detail::maintenance_of(backend).describe_files(files));
+            return add_files(files, {});
         }
     }
 
@@ -155,41 +157,6 @@ public:
     /// @retval Errc::io A file operation failed.
     [[nodiscard]] KVILT_DECL Result<void> keep_last(std::size_t count);
 
-    /// @cond
-    // Like add(), for callers that have engines but no Store. `root` is the top directory of a sharded or replicated
-    // store. hold() returns the locks to hold while the files are pinned. If the engines are reading a temporary copy
-    // of the files, `location` is the absolute path of the real store.
-    template <class P, class Hold>
-    Result<Backup> add_engines(const std::vector<engine::Engine<P>*>& engines, const engine::StoreDirectory* root,
-                               Hold hold, const cluster::BackupPlaces& nodes = {}, const std::string& location = {}) {
-        FileSystem& files = *environment_.files;
-        const engine::StoreDirectory& disk = root == nullptr ? engines[0]->disk() : *root;
-        KVILT_TRY_ASSIGN(source, nodes.root
-                                     ? nodes.root->source
-                                     : engine::BackupSource::of_store(*disk.environment.files,
-                                                                      location.empty() ? disk.directory : location));
-        for (const engine::Engine<P>* const one : engines)
-            if (is_within(directory_, one->disk().directory))
-                return failure(Errc::invalid_argument, "back up", directory_ + " is inside the store's own directory");
-        const engine::StorePermissions permissions = nodes.root ? nodes.root->permissions : disk.permissions();
-        KVILT_TRY_ASSIGN(lock, lock_for_adding(permissions));
-        KVILT_TRY_ASSIGN(places, find());
-        KVILT_TRY_ASSIGN(next, begin_backup(places.empty() ? 1 : places.back().number + 1, permissions));
-        std::erase_if(places, [](const Place& one) { return one.list.files.empty(); });
-        engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
-        const std::string earlier = places.empty() ? "" : places.back().directory + "/";
-        if (auto written = write_all(writer, engines, root, hold, nodes, source, earlier); !written) {
-            (void)remove_backup(next.directory, writer.list()); // the partial backup may have filled the disk
-            return std::unexpected(std::move(written).error());
-        }
-        KVILT_TRY(files.rename(next.directory, path_of(next.number)));
-        KVILT_TRY(files.sync_directory(directory_));
-        next.list = std::move(writer.list());
-        next.directory = path_of(next.number);
-        return describe(next);
-    }
-    /// @endcond
-
 private:
     using BackupList = engine::BackupList;
     using Place = engine::BackupWriter::Place;
@@ -203,16 +170,7 @@ private:
 
     KVILT_DECL Result<std::vector<Series>> split_by_source(const std::vector<Place>& places) const;
 
-    template <class Backend>
-    Result<Backup> add_shards(Backend& backend) {
-        std::vector<engine::Engine<typename Backend::Policies>*> engines;
-        for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
-            engines.push_back(&backend.engine_at(shard));
-        if constexpr (Provides<Backend, Capability::sharded>)
-            return add_engines(engines, &backend.disk(), [&] { return backend.hold_back_checkpoints(); });
-        else
-            return add_engines(engines, nullptr, [] { return 0; });
-    }
+    KVILT_DECL Result<Backup> add_files(const engine::StoreFiles& store, const cluster::BackupPlaces& nodes);
 
     template <class Backend>
     Result<Backup> add_nodes(Backend& ring) {
@@ -233,57 +191,32 @@ private:
         std::unique_lock others(ring.operator_mutex());
         const cluster::OpenNodes nodes(ring, left_out);
         if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
-        const auto hold = [&] { // the first write with a TTL changes the ring's manifest
-            return std::tuple(std::move(members), std::move(others),
-                              std::unique_lock(ring.ttl_state().manifest_mutex()));
-        };
         const auto& root = ring.opener().root();
+        engine::StoreFiles files{.root = &ring.disk()};
+        for (const auto* const one : nodes.engines()) files.engines.push_back(&one->disk());
+        files.pin = [&] { // the first write with a TTL changes the ring's manifest
+            const std::tuple held(std::move(members), std::move(others),
+                                  std::unique_lock(ring.ttl_state().manifest_mutex()));
+            return nodes.pin(*root.manifest());
+        };
         const auto permissions = root.permissions();
         cluster::BackupPlaces places = nodes.places();
-        places.root = {&*root.manifest(),
-                       {.directory = root.path()},
+        places.root = {{.directory = root.path()},
                        permissions ? *permissions : nodes.engines().back()->disk().permissions()};
         (void)root.with_time_limit([&](const Environment& environment) -> Result<void> {
             KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*environment.files, root.path()));
             places.root->source = std::move(source);
             return {};
         });
-        auto added = add_engines(nodes.engines(), &ring.disk(), hold, places);
+        auto added = add_files(files, places);
         if (added) added->lost_nodes = nodes.down();
         return added;
     }
 
-    template <class P, class Hold>
-    Result<void> write_all(engine::BackupWriter& writer, const std::vector<engine::Engine<P>*>& engines,
-                           const engine::StoreDirectory* root, Hold& hold, const cluster::BackupPlaces& nodes,
-                           const engine::BackupSource& source, const std::string& earlier) {
-        FileSystem& files = *environment_.files;
-        engine::ManifestState root_state;
-        auto images = [&] {
-            [[maybe_unused]] const auto held = hold();
-            if (root != nullptr) root_state = nodes.root ? *nodes.root->manifest : root->manifest->state();
-            return engine::pin_live_files(engines);
-        }();
-        std::uint64_t identity = root == nullptr ? images[0]->identity() : root_state.identity;
-        if (nodes.root && !earlier.empty()) // a ring that has lost its own directory is recognized by its nodes
-            for (std::size_t node = 0; node < images.size(); ++node)
-                if (cluster::backed_up_identity(files, earlier + nodes.place_of(node)) == images[node]->identity())
-                    identity = cluster::backed_up_identity(files, earlier).value_or(identity);
-        KVILT_TRY(writer.check_same_store(identity, source));
-        progress_.begin(0);
-        for (const auto& image : images) progress_.all += image->bytes();
-        for (std::size_t shard = 0; shard < images.size(); ++shard) {
-            const std::string place = root == nullptr ? "" : nodes.place_of(shard);
-            if (!place.empty()) KVILT_TRY(create_marked(writer.directory() + "/" + place, {files, writer.directory()}));
-            KVILT_TRY(images[shard]->write(writer, place));
-            images[shard].reset(); // unpins the shard's files
-        }
-        if (root != nullptr) KVILT_TRY(engine::LiveFiles<P>::write_manifest(writer, "", root_state));
-        KVILT_TRY(nodes.write_members(writer));
-        KVILT_TRY(write_text(writer.directory() + engine::BackupSource::name, source.encode()));
-        KVILT_TRY(write_text(writer.directory() + BackupList::name, writer.list().encode()));
-        return files.sync_directory(writer.directory());
-    }
+    // `earlier` is the directory of the previous backup with a trailing slash, or empty.
+    KVILT_DECL Result<void> write_all(engine::BackupWriter& writer, const engine::StoreFiles& store,
+                                      const cluster::BackupPlaces& nodes, const engine::BackupSource& source,
+                                      const std::string& earlier);
 
     KVILT_DECL std::string path_of(std::uint64_t number) const;
 

@@ -9,6 +9,59 @@ KVILT_DECL void Backups::on_progress(std::function<void(std::uint64_t done, std:
     progress_.show = std::move(show);
 }
 
+KVILT_DECL Result<Backup> Backups::add_files(const engine::StoreFiles& store, const cluster::BackupPlaces& nodes) {
+    FileSystem& files = *environment_.files;
+    const engine::StoreDirectory& disk = store.root == nullptr ? *store.engines[0] : *store.root;
+    KVILT_TRY_ASSIGN(source, nodes.root ? nodes.root->source
+                                        : engine::BackupSource::of_store(*disk.environment.files, disk.directory));
+    for (const engine::StoreDirectory* const one : store.engines)
+        if (is_within(directory_, one->directory))
+            return failure(Errc::invalid_argument, "back up", directory_ + " is inside the store's own directory");
+    const engine::StorePermissions permissions = nodes.root ? nodes.root->permissions : disk.permissions();
+    KVILT_TRY_ASSIGN(lock, lock_for_adding(permissions));
+    KVILT_TRY_ASSIGN(places, find());
+    KVILT_TRY_ASSIGN(next, begin_backup(places.empty() ? 1 : places.back().number + 1, permissions));
+    std::erase_if(places, [](const Place& one) { return one.list.files.empty(); });
+    engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
+    const std::string earlier = places.empty() ? "" : places.back().directory + "/";
+    if (auto written = write_all(writer, store, nodes, source, earlier); !written) {
+        (void)remove_backup(next.directory, writer.list()); // the partial backup may have filled the disk
+        return std::unexpected(std::move(written).error());
+    }
+    KVILT_TRY(files.rename(next.directory, path_of(next.number)));
+    KVILT_TRY(files.sync_directory(directory_));
+    next.list = std::move(writer.list());
+    next.directory = path_of(next.number);
+    return describe(next);
+}
+
+KVILT_DECL Result<void> Backups::write_all(engine::BackupWriter& writer, const engine::StoreFiles& store,
+                                           const cluster::BackupPlaces& nodes, const engine::BackupSource& source,
+                                           const std::string& earlier) {
+    FileSystem& files = *environment_.files;
+    engine::PinnedStore pinned = store.pin();
+    auto& images = pinned.engines;
+    std::uint64_t identity = store.root == nullptr ? images[0]->identity() : pinned.root.identity;
+    if (nodes.root && !earlier.empty()) // a ring that has lost its own directory is recognized by its nodes
+        for (std::size_t node = 0; node < images.size(); ++node)
+            if (cluster::backed_up_identity(files, earlier + nodes.place_of(node)) == images[node]->identity())
+                identity = cluster::backed_up_identity(files, earlier).value_or(identity);
+    KVILT_TRY(writer.check_same_store(identity, source));
+    progress_.begin(0);
+    for (const auto& image : images) progress_.all += image->bytes();
+    for (std::size_t shard = 0; shard < images.size(); ++shard) {
+        const std::string place = store.root == nullptr ? "" : nodes.place_of(shard);
+        if (!place.empty()) KVILT_TRY(create_marked(writer.directory() + "/" + place, {files, writer.directory()}));
+        KVILT_TRY(images[shard]->write(writer, place));
+        images[shard].reset(); // unpins the shard's files
+    }
+    if (store.root != nullptr) KVILT_TRY(writer.add_manifest("", pinned.root));
+    KVILT_TRY(nodes.write_members(writer));
+    KVILT_TRY(write_text(writer.directory() + engine::BackupSource::name, source.encode()));
+    KVILT_TRY(write_text(writer.directory() + BackupList::name, writer.list().encode()));
+    return files.sync_directory(writer.directory());
+}
+
 KVILT_DECL Answer<std::vector<Backup>> Backups::list() const {
     KVILT_TRY_ASSIGN(places, find());
     std::vector<Backup> backups;

@@ -5,13 +5,12 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/batch.hpp>
+#include <kvilt/core/threads.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
-#include <kvilt/detail/engine/compaction/install_run.hpp>
+#include <kvilt/detail/engine/any_engines.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
-#include <kvilt/detail/shards/load_marker.hpp>
-#include <kvilt/detail/table/bulk_run.hpp>
 #include <kvilt/detail/table/sort_records.hpp>
 #include <kvilt/env/executor.hpp>
 #include <kvilt/front/batch_writer.hpp>
@@ -49,9 +48,10 @@ namespace detail {
 // Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanBulkLoad {
-    static_assert(!S::template has<Capability::type_erased>,
-                  "kvilt: a Database does not support bulk loads. Open its directory as a concrete store, such as "
-                  "kvilt::DefaultStore.");
+    static_assert(
+        !S::template has<Capability::type_erased> ||
+            (S::template has<Capability::durable> && S::template has<Capability::syncs>),
+        "kvilt: a bulk load needs a Database, or a BasicDatabase with Capability::durable and Capability::syncs.");
     static_assert(!S::template has<Capability::replicated>,
                   "kvilt: a replicated store does not support bulk loads, because it replicates each key separately. "
                   "Call put() from several threads instead.");
@@ -60,21 +60,10 @@ struct CanBulkLoad {
                   "with batches of a few thousand entries.");
 };
 
-template <class Engine>
-struct BulkRunOf {
-    using type = void;
-    using Threads = threads::One;
-};
-template <class P>
-    requires P::tables
-struct BulkRunOf<engine::Engine<P>> {
-    using Threads = typename P::Threads;
-    using type = table::BulkRun<typename engine::TablesOf<P>::type, typename P::Threads>;
-};
-
 } // namespace detail
 
-/// Loads many entries into an LSM store by writing SSTables directly, which is faster than individual puts.
+/// Loads many entries into a Database or an LSM store by writing SSTables directly, which is faster than individual
+/// puts.
 ///
 ///     kvilt::BulkLoad load(store);
 ///     for (const auto& [word, count] : words) load.put(word, count);
@@ -98,12 +87,13 @@ struct BulkRunOf<engine::Engine<P>> {
 template <class S>
 class BulkLoad : detail::CanBulkLoad<S> {
     using Backend = collections::BackendOf<S>;
-    using Engine = engine::Engine<typename Backend::Policies>;
-    using Run = typename detail::BulkRunOf<Engine>::type;
-    using Threads = typename detail::BulkRunOf<Engine>::Threads;
+    using Threads = std::conditional_t<S::template has<Capability::threads_many>, threads::Many, threads::One>;
+    static constexpr bool is_supported =
+        S::template has<Capability::tables> && !S::template has<Capability::replicated>;
 
 public:
-    /// Starts a load into `store`. If the store is closed or read-only, status() and commit() report the error.
+    /// Starts a load into `store`. If the store is closed or read-only, or is a Database that wraps a store without
+    /// SSTables of its own, status() and commit() report the error.
     explicit BulkLoad(S& store, const BulkLoadOptions& options = {})
         : group_bytes_max_(std::min(options.memory_bytes_max / 2, group_bytes_most)),
           group_bytes_(std::min(group_bytes_max_, ordered_bytes)) {
@@ -111,12 +101,7 @@ public:
         if (error_) return;
         backend_ = detail::BackendAccess::ref(store);
         abandoner_ = {backend_.lifetime(), [this] { return Abandoner{*this}; }};
-        for (std::size_t shard = 0; shard < backend_->engine_count(); ++shard) {
-            Engine& engine = backend_->engine_at(shard);
-            keep_error(engine.resume_if_disk_was_full());
-            keep_error(engine.check_writable());
-            runs_.push_back(engine::begin_run<Run>(engine, options.direct_io));
-        }
+        if constexpr (is_supported) keep_error(detail::maintenance_of(*backend_).begin_load(options.direct_io, runs_));
     }
     /// A load cannot be copied or moved.
     BulkLoad(const BulkLoad&) = delete;
@@ -126,7 +111,7 @@ public:
     ~BulkLoad() {
         if (creator_.is_current()) return;
         static_cast<void>(worker_.release()); // the thread and the files belong to the parent process
-        for (auto& run : runs_) static_cast<void>(run.release());
+        static_cast<void>(runs_.release());
     }
 
     /// Adds entries to a map, or rows to a table, as part of a load. The load and the collection must outlive it.
@@ -150,7 +135,8 @@ public:
         template <class Table = Collection>
         void put(const typename Table::RowType& row) {
             using Access = detail::CollectionAccess;
-            static_assert(!Access::has_indexes<Table> || !S::template has<Capability::sharded>,
+            static_assert(!Access::has_indexes<Table> || !S::template has<Capability::sharded> ||
+                              S::template has<Capability::type_erased>,
                           "kvilt: a bulk load is not atomic across shards, so rows could end up without index entries. "
                           "Load into a table without indexes, then reopen it with the indexes to build them.");
             load_.add_one([&] {
@@ -193,7 +179,7 @@ public:
 
     /// Adds all puts in `batch`. If the batch contains an erase, the load fails with Errc::invalid_argument.
     void add(const Batch& batch) {
-        add_one([&] { keep_error(batch.check_entries(backend_.get())); });
+        add_one([&] { keep_error(batch.check_entries(detail::identity_of(*backend_))); });
         add_one([&] {
             for (const auto& fence : batch.fences()) fences_.require(*fence);
         });
@@ -239,7 +225,8 @@ public:
     /// @retval Errc::exists A table with indexes was not empty, or a primary key or unique index value was added twice.
     /// @retval Errc::conflict The schema or indexes of a map or table changed during the load.
     /// @retval Errc::incompatible The entries have TTLs but the store does not support them, or a table has an index
-    ///     that this program does not declare and the load cannot maintain.
+    ///     that this program does not declare and the load cannot maintain; or a Database wraps a sharded store, and a
+    ///     table has indexes.
     /// @retval Errc::locked A collection is being migrated.
     /// @retval Errc::not_found A collection was dropped.
     /// @retval Errc::read_only The store was opened read-only, or an earlier write failed.
@@ -256,7 +243,7 @@ public:
             worker_.reset();
             if (!error_) wait_for_worker();
             if (!error_) keep_error(install());
-            runs_.clear();
+            runs_.reset();
         }
         interrupted_ = false;
         auto result = status();
@@ -292,7 +279,7 @@ private:
         BulkLoad& load;
         ~Abandoner() {
             load.worker_.reset();
-            load.runs_.clear();
+            load.runs_.reset();
         }
     };
 
@@ -354,7 +341,7 @@ private:
             return detail::read_stored(*backend_, key, {}, value);
         };
         const auto keep = [&](const Batch& completed, const AllEqual&, Bytes indexed) -> Result<bool> {
-            if (!indexed.empty() && runs_.size() != 1)
+            if (!indexed.empty() && runs_->shards() != 1)
                 return failure(Errc::incompatible, "bulk load",
                                "the table has an index, but a load is not atomic across shards: call drop_index()");
             if (!indexed.empty()) use_indexed(indexed);
@@ -363,7 +350,7 @@ private:
             });
             return true;
         };
-        keep_error(pairs_.check_entries(backend_.get()));
+        keep_error(pairs_.check_entries(detail::identity_of(*backend_)));
         if (!error_) keep_error(row.completion()(row, {read, keep}));
     }
 
@@ -371,7 +358,7 @@ private:
     // entry is held back, because the next group may start with the same key.
     [[gnu::noinline]] void write_group(bool last) {
         keep_error(creator_.check_is_current());
-        keep_error(pairs_.check_entries(backend_.get()));
+        keep_error(pairs_.check_entries(detail::identity_of(*backend_)));
         keep_error(pairs_.check());
         const std::size_t end = last ? pairs_.bytes().size() : last_at_;
         if (error_ || end == 0) return;
@@ -385,9 +372,8 @@ private:
         for (std::size_t at = end; at < pairs_.bytes().size(); at += record_at(pairs_, at)->bytes())
             waiting.add(record_at(pairs_, at)->record());
         if (in_order_ && last) wait_for_worker();
-        Group group{.end = end, .one_value = !absent_.empty(), .in_order = in_order_};
-        for (std::size_t shard = 0; shard < runs_.size(); ++shard)
-            group.sequences.push_back(runs_[shard]->next_sequence(published(shard), last));
+        Group group{
+            .end = end, .sequences = runs_->next_sequences(last), .one_value = !absent_.empty(), .in_order = in_order_};
         for (const auto& fence : pairs_.fences()) fences_.require(*fence);
         std::swap(group.pairs, pairs_);
         if (!error_ && (last || !hand_over(group))) keep_error(write(group));
@@ -413,41 +399,28 @@ private:
         key_last_ = before;
         return true;
     }
-    // While the input stays sorted, all entries go into a single run.
-    Result<void> append(const Group& group) {
-        const LogRecord* record = nullptr;
-        for (std::size_t at = 0; at < group.end; at += record->bytes()) {
-            record = record_at(group.pairs, at);
-            const std::size_t shard = backend_->shard_index(record->key());
-            KVILT_TRY(runs_[shard]->append(*record, group.sequences[shard]));
-        }
-        return {};
-    }
 
     // Records that the table with this row prefix must be empty when the load commits. Also checks right away, so that
     // a load into a non-empty table fails early.
     void use_indexed(Bytes row_prefix) {
         if (error_ || std::find(absent_.begin(), absent_.end(), row_prefix) != absent_.end()) return;
         absent_.emplace_back(row_prefix);
-        runs_[0]->refuse_two_values();
-        keep_error(engine::check_absent(backend_->engine_at(0), std::span<const std::string>(absent_)));
+        if (runs_->shards() == 1) return keep_error(runs_->require_absent(row_prefix));
+        keep_error(failure(Errc::incompatible, "bulk load",
+                           "a load is not atomic across shards, so rows could end up without index entries: load into "
+                           "a table without indexes, then reopen it with the indexes to build them"));
     }
 
     // Called by both the loading thread and the worker.
     Result<void> write(const Group& group) {
-        if (group.in_order) return append(group);
+        // While the input stays sorted, all entries go into a single run.
+        if (group.in_order) return runs_->append(group.pairs.bytes().substr(0, group.end), group.sequences);
         std::vector<const LogRecord*> records;
         records.reserve(group.pairs.count());
         for (std::size_t at = 0; at < group.end; at += records.back()->bytes())
             records.push_back(record_at(group.pairs, at));
         const auto [in_order, has_two_values] = table::sort_records(records);
-        if (has_two_values && group.one_value) return Run::two_values();
-        if (runs_.size() == 1) return runs_[0]->write(records, group.sequences[0], in_order);
-        std::vector<std::vector<const LogRecord*>> parts(runs_.size());
-        for (const LogRecord* record : records) parts[backend_->shard_index(record->key())].push_back(record);
-        for (std::size_t shard = 0; shard < parts.size(); ++shard)
-            KVILT_TRY(runs_[shard]->write(parts[shard], group.sequences[shard], in_order));
-        return {};
+        return runs_->write(records, group.sequences, in_order, has_two_values && group.one_value);
     }
 
     // ---- the worker, which writes one group while the caller fills the next
@@ -462,8 +435,7 @@ private:
             if (!lock || handed_.end != 0) return false;
             if (handed_error_) keep_error(std::unexpected(*handed_error_)); // after an error, `group` is discarded
             if (error_) return true;
-            Executor& executor = *backend_->engine_at(0).disk().environment.executor;
-            if (!detail::start_worker(worker_, executor, [this] { write_handed(); })) return false;
+            if (!detail::start_worker(worker_, runs_->executor(), [this] { write_handed(); })) return false;
             std::swap(group, handed_);
         } else {
             return false;
@@ -487,63 +459,20 @@ private:
     }
 
     Result<void> install() {
-        [[maybe_unused]] std::size_t loaded_shards = 0;
-        for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
-            KVILT_TRY(runs_[shard]->finish(published(shard)));
-            loaded_shards += !runs_[shard]->empty();
-        }
+        KVILT_TRY(runs_->finish());
         KVILT_TRY(fences_.check_fences());
         for (const LastRow& last : last_rows_) KVILT_TRY(last.raise_sequence(last.key));
-        [[maybe_unused]] const auto held = hold_back_batches();
-        if constexpr (Provides<Backend, Capability::sharded, Capability::syncs>) {
-            // Sync explicitly, because a shard that received no entries is not flushed by the load.
-            KVILT_TRY(backend_->sync());
-            if (loaded_shards > 1) return install_marked();
-        }
-        return install_runs();
-    }
-
-    // The marker is also removed after an error, because the caller then learns of the partial load.
-    Result<void> install_marked() {
-        const cluster::LoadMarker marker(*backend_->disk().environment.files, backend_->disk().directory);
-        Result<void> done = marker.create();
-        if (done) done = install_runs();
-        if (auto removed = marker.remove(); done) done = std::move(removed);
-        if (!done) done.error().subject += "; some shards may hold their part of the load: repeat it";
-        return done;
-    }
-
-    Result<void> install_runs() {
-        for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
-            Engine& engine = backend_->engine_at(shard);
-            for (bool installed = runs_[shard]->empty(); !installed;) {
-                KVILT_TRY(runs_[shard]->finish(published(shard)));
-                KVILT_TRY(fences_.check_fences());
-                KVILT_TRY_ASSIGN(done, engine::RunInstaller(engine, *runs_[shard], absent_).install());
-                installed = done;
-            }
-        }
-        return {};
-    }
-
-    Sequence published(std::size_t shard) const { return backend_->engine_at(shard).last_sequence(); }
-
-    // In a sharded store, blocks batches and checkpoints so that each runs entirely before or after the load.
-    [[nodiscard]] auto hold_back_batches() {
-        if constexpr (Provides<Backend, Capability::sharded>)
-            return backend_->hold_back_checkpoints();
-        else
-            return 0;
+        return runs_->install(fences_);
     }
 
     detail::BackendRef<Backend> backend_{};
     std::size_t group_bytes_max_;
-    std::size_t group_bytes_;                  // the target size of the next group
-    std::vector<std::unique_ptr<Run>> runs_{}; // one for each shard
-    Batch pairs_{};                            // the group being filled
-    Batch fences_{};                           // the fences of all groups so far; holds no records
-    std::size_t last_at_ = 0;                  // offset of the last entry added; a row's index entries follow it
-    std::vector<std::string> absent_{};        // key prefixes that must not exist in the store
+    std::size_t group_bytes_;                 // the target size of the next group
+    std::unique_ptr<engine::AnyLoad> runs_{}; // one for each shard
+    Batch pairs_{};                           // the group being filled
+    Batch fences_{};                          // the fences of all groups so far; holds no records
+    std::size_t last_at_ = 0;                 // offset of the last entry added; a row's index entries follow it
+    std::vector<std::string> absent_{};       // key prefixes that must not exist in the store
     std::vector<LastRow> last_rows_{};
     bool in_order_ = true;     // all entries so far were added in key order
     std::string key_last_{};   // the last key of the sorted groups

@@ -1,7 +1,7 @@
 // Change data capture (CDC): subscribe to a store to keep a cache, a search index or another store up to date.
 // <kvilt/kvilt.hpp> does not include this header.
 //
-//     using Shop = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::WithHistory<kvilt::log::Mapped>>;
+//     auto shop = kvilt::Database::open("shop", {.change_feed = true}).value();
 //
 //     auto feed = kvilt::subscribe(shop, position).value(); // a saved position; omit it to start from now
 //     while (auto commit = feed.next(1s).value()) {         // waits for up to a second
@@ -23,6 +23,7 @@
 #include <kvilt/front/snapshot.hpp>
 #include <kvilt/log/with_history.hpp>
 
+#include <memory>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -35,52 +36,50 @@ namespace detail {
 // Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanSubscribe {
-    static_assert(
-        !S::template has<Capability::type_erased>,
-        "kvilt: a Database has no change feed. Subscribe to a concrete store with log::WithHistory<log::Mapped>.");
+    static_assert(!S::template has<Capability::type_erased> ||
+                      (S::template has<Capability::durable> && S::template has<Capability::syncs> &&
+                       S::template has<Capability::snapshots>),
+                  "kvilt: a change feed needs a Database, or a BasicDatabase with Capability::durable, "
+                  "Capability::syncs and Capability::snapshots.");
     static_assert(!S::template has<Capability::replicated>,
                   "kvilt: a replicated store has no change feed, because each node has its own log. Read it with "
                   "scans, or subscribe to a store without replication.");
     static_assert(
-        S::template has<Capability::replicated> || requires { S::Composition::Log::keeps_history; },
-        "kvilt: this store's log keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
+        S::template has<Capability::replicated> || S::template has<Capability::type_erased> || requires {
+            S::Composition::Log::keeps_history;
+        }, "kvilt: this store's log keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
     using Feed = ChangeFeed<collections::BackendOf<S>>;
 };
 
-// Must precede a new subscription: see HistoryFiles::claim().
+// Returns the history of a store for a new subscription.
 template <class Backend>
-Result<void> claim_history(Backend& backend) {
-    for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
-        KVILT_TRY(engine::claim_history(backend.engine_at(shard)));
-    return {};
+Result<std::unique_ptr<engine::AnyHistory>> claim_history(Backend& backend) {
+    std::unique_ptr<engine::AnyHistory> history;
+    KVILT_TRY(detail::maintenance_of(backend).open_history(history));
+    if (!history->is_on())
+        return failure(Errc::invalid_option, "subscribe",
+                       "the change feed of this store is off: open it for writing with {.change_feed = true}, or a "
+                       "Store with {.log = {.keep_history = true}}");
+    KVILT_TRY(history->claim());
+    return history;
 }
 
 // A snapshot of the current state, together with the log position in each shard that corresponds to it.
 template <class Backend>
 class SubscriptionPoint {
 public:
-    explicit SubscriptionPoint(Backend& backend) : ends_(ends_of(backend)), snapshot_(backend) {
-        for (std::size_t shard = 0; shard < ends_.size(); ++shard)
-            positions_.push_back(engine::current_position(backend.engine_at(shard), ends_[shard], mark_of(shard)));
+    SubscriptionPoint(Backend& backend, const engine::AnyHistory& history)
+        : ends_(history.log_ends()), snapshot_(backend) {
+        if constexpr (Provides<Backend, Capability::type_erased>)
+            positions_ = history.positions(ends_, snapshot_.mark().snapshot);
+        else
+            positions_ = history.positions(ends_, &snapshot_.mark());
     }
 
     ReadAtOf<Backend> at() const noexcept { return snapshot_.at(); }
     const std::vector<engine::HistoryPosition>& positions() const noexcept { return positions_; }
 
 private:
-    static std::vector<LogPosition> ends_of(Backend& backend) {
-        std::vector<LogPosition> ends;
-        for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
-            ends.push_back(backend.engine_at(shard).published_log_end());
-        return ends;
-    }
-    Sequence mark_of([[maybe_unused]] std::size_t shard) const {
-        if constexpr (Provides<Backend, Capability::sharded>)
-            return snapshot_.mark()[shard];
-        else
-            return snapshot_.mark();
-    }
-
     std::vector<LogPosition> ends_; // read before the snapshot is taken
     SnapshotGuard<Backend> snapshot_;
     std::vector<engine::HistoryPosition> positions_{};
@@ -95,11 +94,13 @@ private:
 /// Creating, renaming or dropping a collection arrives before all later writes, whichever shard they go to. The feed
 /// delivers only commits that are durable against power loss, and syncs the log when necessary.
 ///
-/// @param store A store whose log policy is log::WithHistory.
+/// @param store A Database with DatabaseOptions::change_feed, or a store whose log policy is log::WithHistory.
 /// @param position A saved Commit::position() or ChangeFeed::position(), or empty to start from the current state.
 /// @retval Errc::gap The store has discarded some of the changes after `position`, or was restored from a backup that
 ///     does not include them. Use copy_and_subscribe() to start over.
-/// @retval Errc::invalid_argument `position` is malformed, or came from a store with a different number of shards.
+/// @retval Errc::invalid_argument `position` is malformed, or came from a store with a different number of shards; or
+///     `store` is a secondary, or a Database that wraps a store without log::WithHistory.
+/// @retval Errc::invalid_option The store's change feed is off.
 /// @retval Errc::read_only The log could not be synced because an earlier write failed.
 /// @retval Errc::io The log could not be read or synced.
 /// @retval Errc::full The disk filled up while the log was being synced, or has been full since the store was opened.
@@ -111,15 +112,15 @@ template <class S>
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store);
     auto& backend = *ref;
-    KVILT_TRY(detail::claim_history(backend));
+    KVILT_TRY_ASSIGN(history, detail::claim_history(backend));
     if (!position.empty()) {
-        KVILT_TRY_ASSIGN(positions, cluster::decode_positions(position, backend.engine_count()));
-        return Feed::open(ref, positions);
+        KVILT_TRY_ASSIGN(positions, cluster::decode_positions(position, history->shards()));
+        return Feed::open(ref, std::move(history), positions);
     }
-    const detail::SubscriptionPoint moment(backend);
+    const detail::SubscriptionPoint moment(backend, *history);
     KVILT_TRY_ASSIGN(entries, collections::read_open_entries(backend));
     KVILT_TRY(backend.sync());
-    return Feed::open(ref, moment.positions(), std::move(entries));
+    return Feed::open(ref, std::move(history), moment.positions(), std::move(entries));
 }
 
 /// Delivers the current contents of `store`, then returns a ChangeFeed for the commits that follow.
@@ -130,6 +131,8 @@ template <class S>
 ///
 /// @retval Errc::gap The changes made during the copy are not in the store's history, for example because they
 ///     include a bulk load. Start over.
+/// @retval Errc::invalid_argument `store` is a secondary, or a Database that wraps a store without log::WithHistory.
+/// @retval Errc::invalid_option The store's change feed is off.
 /// @retval Errc::read_only The log could not be synced because an earlier write failed.
 /// @retval Errc::corruption The store is damaged.
 /// @retval Errc::io A file operation failed.
@@ -146,9 +149,9 @@ template <class S, class Use>
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store);
     auto& backend = *ref;
-    KVILT_TRY(detail::claim_history(backend));
-    const detail::RunningCallback running(&backend);
-    const detail::SubscriptionPoint moment(backend);
+    KVILT_TRY_ASSIGN(history, detail::claim_history(backend));
+    const detail::RunningCallback running(detail::identity_of(backend));
+    const detail::SubscriptionPoint moment(backend, *history);
     KVILT_TRY(backend.sync());
     Batch records;
     detail::InitialCopy chunks(cluster::encode_positions(moment.positions()));
@@ -165,7 +168,25 @@ template <class S, class Use>
         KVILT_TRY(rows.status());
     }
     KVILT_TRY(deliver(cluster::encode_positions(moment.positions())));
-    return Feed::open(ref, moment.positions());
+    return Feed::open(ref, std::move(history), moment.positions());
+}
+
+/// Turns the change feed of `store` off, durably, and deletes its history. Does nothing if the feed is off.
+///
+/// Open feeds fail with Errc::gap from then on, and no saved position can be used again. To turn the feed back on,
+/// reopen the store with DatabaseOptions::change_feed. A Store with `log::WithHistory<L>` does so on every open. Other
+/// threads may use the store during the call, which also works on a full disk.
+///
+/// @retval Errc::read_only The store was opened read-only.
+/// @retval Errc::invalid_argument `store` is a secondary, or a Database that wraps a store without log::WithHistory.
+/// @retval Errc::io A file operation failed. The feed may be on or off, so repeat the call.
+/// @retval Errc::closed The store is closed.
+template <class S, class = typename detail::CanSubscribe<S>::Feed>
+[[nodiscard]] Result<void> discard_history(S& store) {
+    KVILT_TRY(detail::BackendAccess::check(store));
+    std::unique_ptr<engine::AnyHistory> history;
+    KVILT_TRY(detail::maintenance_of(detail::BackendAccess::backend(store)).open_history(history));
+    return history->discard();
 }
 
 /// Atomically applies a commit from a change feed to a replica, and saves the commit's position under `position_key`.

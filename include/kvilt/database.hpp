@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/database/handle.hpp>
+#include <kvilt/table/compression_linked.hpp>
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/default_store.hpp>

@@ -1,5 +1,5 @@
-// Metrics and events. Include this header in addition to <kvilt/kvilt.hpp> or <kvilt/store.hpp>. Given a store type
-// Plain:
+// Metrics and events. A Database has them if it is opened with {.metrics = true} or {.on_event = hook}. Given a store
+// type Plain:
 //   using Ledger = kvilt::Monitored<Plain>;        // records latencies, stalls and errors for metrics_of()
 //   using Ledger = kvilt::Monitored<Plain, Hook>;  // also reports events, such as flushes and stalls
 // docs/guides/monitoring.md
@@ -7,26 +7,15 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/detail/engine/monitor/monitored_backend.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/detail/front/monitored_store.hpp>
 #include <kvilt/detail/ring/ring_monitor.hpp>
-#include <kvilt/detail/txn/transaction_backend.hpp>
 #include <kvilt/ring/metrics.hpp>
 #include <kvilt/store.hpp>
 
 namespace kvilt {
 
 namespace detail {
-
-// A memtable policy that enables monitoring. It is otherwise identical to `MemTable`, including on disk.
-template <MemTablePolicy MemTable, class Hook>
-struct MonitoredMemTable : MemTable {
-    using EventHook = Hook;
-};
-template <class MemTable, class Hook>
-struct UnmonitoredMemTable<MonitoredMemTable<MemTable, Hook>> {
-    using type = MemTable;
-};
 
 template <class S, class Hook>
 struct MonitoredStore;
@@ -36,11 +25,6 @@ struct MonitoredStore<Store<M, L, T, P, R, C>, Hook> {
         R::kind == ReplicationKind::none || std::same_as<Hook, NoHook>,
         "kvilt: a replicated store reports no events. Omit the hook, and poll cluster().health() or metrics_of().");
     using type = Store<MonitoredMemTable<M, Hook>, L, T, P, R, C>;
-};
-
-template <engine::Monitored P, class Backend>
-struct MonitoredBackendOf<P, Backend> {
-    using type = cluster::MonitoredBackend<Backend>;
 };
 
 } // namespace detail
@@ -69,16 +53,23 @@ struct MonitoredBackendOf<P, Backend> {
 template <class S, class Hook = detail::NoHook>
 using Monitored = typename detail::MonitoredStore<S, Hook>::type;
 
-/// Returns the metrics that a Monitored store has collected since it was opened.
+/// Returns the metrics that a Monitored store or a Database has collected since it was opened.
 ///
-/// @throws Exception With Errc::closed if the store is closed.
+/// A secondary starts counting anew whenever refresh() replaces its state.
+///
+/// @throws Exception With Errc::closed if the store is closed; with Errc::invalid_option if a Database was opened
+///     without DatabaseOptions::metrics; with Errc::invalid_argument if it wraps a store that is not Monitored.
 template <class S>
 [[nodiscard]] Metrics metrics_of(const S& store) {
-    static_assert(Provides<std::remove_cvref_t<decltype(detail::BackendAccess::backend(store))>, Capability::monitored>,
+    using Backend = detail::BackendIn<S>;
+    static_assert(Provides<Backend, Capability::monitored> || Provides<Backend, Capability::type_erased>,
                   "kvilt: this store does not collect metrics. Declare it as kvilt::Monitored<S>, or call stats(), "
                   "which every store has.");
     detail::BackendAccess::check(store).value();
-    return detail::BackendAccess::backend(store).metrics();
+    Metrics metrics;
+    if constexpr (Provides<Backend, Capability::monitored> || Provides<Backend, Capability::type_erased>)
+        detail::maintenance_of(detail::BackendAccess::backend(store)).read_metrics(metrics).value();
+    return metrics;
 }
 
 /// Returns the metrics that a Monitored ring has collected since it was opened, and the state of its nodes.
@@ -102,25 +93,6 @@ template <class M, class L, class T, class P, class R, class C>
     for (std::size_t n = 0; n < metrics.errors.size(); ++n) metrics.errors[n] = monitor.read(static_cast<Errc>(n));
     return metrics;
 }
-
-/// @cond
-// Times each transaction attempt from its start to the end of its commit. Calls to the hook are deferred until the
-// attempt ends. If the hook ran during the attempt, its writes would be rejected or would block on the transaction's
-// locks.
-template <class Local>
-struct detail::TransactionMonitor<cluster::MonitoredBackend<Local>> {
-    using Backend = cluster::MonitoredBackend<Local>;
-    using Unmonitored = Local;
-
-    explicit TransactionMonitor(Backend& backend) : backend_(backend), span_(backend, StoreCall::transaction) {}
-    static Local& unmonitored(Backend& backend) noexcept { return backend.unmonitored(); }
-    Result<bool> reported(Result<bool> committed) const { return backend_.reported(std::move(committed)); }
-
-private:
-    Backend& backend_;
-    typename Backend::Span span_;
-};
-/// @endcond
 
 } // namespace kvilt
 

@@ -1,6 +1,6 @@
 // Recovers the readable data of a damaged store into a new directory. <kvilt/kvilt.hpp> does not include this header.
 //
-//     const auto report = kvilt::salvage<Shop>("shop", "shop.salvaged").value();
+//     const auto report = kvilt::salvage("shop", "shop.salvaged").value(); // salvage<S>() for a Store
 //     std::cerr << report.to_string();
 //
 // docs/guides/salvage.md
@@ -8,10 +8,12 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/default_store.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/salvage/salvager.hpp>
 #include <kvilt/store.hpp>
 
+#include <concepts>
 #include <string>
 
 namespace kvilt {
@@ -36,7 +38,8 @@ Result<Layout> layout_of(const typename S::Options& options) {
     KVILT_TRY(C::validate(options));
     Layout layout{.formats = detail::engine_options<C, P>(options).formats,
                   .allows_ttl = S::template has<Capability::expires>};
-    if constexpr (P::tables) layout.decompressor = compression::codecs_of<typename C::Table::Compression>(options.table.codecs);
+    if constexpr (P::tables)
+        layout.decompressor = compression::codecs_of<typename C::Table::Compression>(options.table.codecs);
     if constexpr (S::template has<Capability::sharded>) {
         const typename C::Partition::Map map(options.partition);
         for (const NodeSpec& node : map.nodes()) layout.shard_directories.push_back(node.directory);
@@ -66,7 +69,8 @@ Result<Layout> layout_of(const typename S::Options& options) {
 /// @param from The directory of the damaged store.
 /// @param to The directory for the new store, which must be empty or not yet exist. If the call fails, delete it before
 ///     trying again.
-/// @param store_options The options that the store is normally opened with. Only `partition` affects the result.
+/// @param store_options The options that the store is normally opened with. Only `partition` and `table.codecs` affect
+/// the result.
 /// @param options The environment to use, and an optional older copy of the store from which to recover the names and
 ///     types of its maps and tables.
 /// @retval Errc::locked The store is open for writing. Close it first.
@@ -85,6 +89,21 @@ template <class S>
     static_assert(salvaging::can_be_salvaged<S>());
     KVILT_TRY_ASSIGN(layout, salvaging::layout_of<S>(store_options));
     return salvaging::Salvager(std::move(layout), options).run(from, to);
+}
+
+/// Salvages a Database, like the overload for a Store.
+///
+/// The new store is uncompressed and has its change feed off, until DatabaseOptions say otherwise.
+///
+/// @tparam S Do not specify this.
+/// @tparam Libraries The compression libraries for reading `from`; see compression::Linked.
+/// @retval other The errors of the overload for a Store: Errc::locked, Errc::not_found, Errc::exists,
+///     Errc::invalid_argument, Errc::incompatible, Errc::full, Errc::io.
+template <std::same_as<Database> S = Database, class Libraries = compression::Linked>
+[[nodiscard]] Result<SalvageReport> salvage(const std::string& from, const std::string& to,
+                                            const SalvageOptions& options = {}) {
+    using Real = std::conditional_t<std::same_as<S, Database>, DefaultStore, S>; // dependent, so instantiated on use
+    return kvilt::salvage<Real>(from, to, kvilt::default_store_options<Libraries, Real>(), options);
 }
 
 } // namespace kvilt

@@ -69,16 +69,19 @@ using SecondaryOf = BasicDatabase<
 /// memtables. It needs one file descriptor per SSTable. The SSTables that the writer deletes keep their disk space
 /// until the secondary is refreshed or closed. See docs/guides/processes.md.
 ///
+/// @tparam S Do not specify this.
+/// @tparam Libraries The compression libraries that the secondary can use; see compression::Linked.
 /// @param directory The directory that holds the store's files.
-/// @param options The options of the database. `read_only`, `create`, `error_if_exists` and `lock_timeout` are
-///     ignored.
+/// @param options The options of the database. `read_only`, `create`, `error_if_exists`, `lock_timeout` and the options
+///     of the change feed are ignored. `on_event` receives EventKind::opened for each new state.
 /// @retval Errc::not_found No store exists in `directory`.
-/// @retval Errc::incompatible The files were written with different policies or by a newer version of kvilt.
+/// @retval Errc::incompatible The files were written with different policies or by a newer version of kvilt, or are
+///     compressed with an algorithm that this build does not link.
 /// @retval Errc::corruption A file is damaged or missing. The activity of a writer never causes this error.
 /// @retval Errc::unavailable The writer flushed, compacted or reopened the store during each of 1,000 attempts.
 /// @retval Errc::invalid_option An option is out of range.
 /// @retval Errc::io A file operation failed.
-template <std::same_as<Database> S = Database>
+template <std::same_as<Database> S = Database, class Libraries = compression::Linked>
 [[nodiscard]] Result<S> open_secondary(const std::string& directory, DatabaseOptions options = {}) {
     const Environment environment = options.environment != nullptr ? *options.environment : Environment::system();
     const std::string path = environment.files->absolute(directory);
@@ -87,7 +90,7 @@ template <std::same_as<Database> S = Database>
     return secondary::start<S>({environment, {path}}, [path, options](const Environment& frozen) {
         DatabaseOptions chosen = options;
         chosen.environment = &frozen;
-        return S::open(path, chosen);
+        return S::template open<Libraries>(path, chosen);
     });
 }
 

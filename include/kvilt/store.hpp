@@ -11,6 +11,7 @@
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/front/composed_backend.hpp>
+#include <kvilt/detail/shards/each_engine.hpp>
 #include <kvilt/front/batch_writer.hpp>
 #include <kvilt/front/maintenance.hpp>
 #include <kvilt/front/snapshot.hpp>

@@ -76,6 +76,7 @@ std::string describe(const typename S::Options& options) {
             line(slot, options.*chosen.options);
     });
     line("memory_bytes_max", options.memory_bytes_max);
+    if constexpr (std::is_same_v<decltype(options.metrics), bool>) line("metrics", options.metrics);
     line("read_only", options.read_only);
     line("create", options.create);
     line("error_if_exists", options.error_if_exists);

@@ -39,7 +39,8 @@ concept ErasableStore = std::derived_from<std::remove_cvref_t<S>, Maintenance<st
 /// The operations are inherited from Reads, Writes and Maintenance, and each adds one virtual call. Maps, tables and
 /// transact() accept the handle wherever they accept a store. Maintenance operations that do not apply to the
 /// underlying store, such as flush() without SSTables, succeed and do nothing. The exceptions are checkpoint() and
-/// approximate_size(), which return Errc::invalid_argument.
+/// approximate_size(), which return Errc::invalid_argument. So do Backups::add(), BulkLoad, subscribe() and
+/// metrics_of() if the store lacks the feature.
 ///
 /// **Lifetime.** The handle can be moved but not copied. Maps, tables, scans and snapshots remain valid when it is
 /// moved. They may also outlive it, in which case their operations fail with Errc::closed. A forked child process must
@@ -52,7 +53,7 @@ class BasicDatabase : public Reads<BasicDatabase<listed...>>,
                       public Writes<BasicDatabase<listed...>>,
                       public Maintenance<BasicDatabase<listed...>> {
     static_assert((!detail::never_erased.has(listed) && ...),
-                  "kvilt: a BasicDatabase cannot offer consistency levels, siblings, metrics or engine-specific "
+                  "kvilt: a BasicDatabase cannot list consistency levels, siblings, metrics or engine-specific "
                   "operations. Remove that capability from the list, and use the concrete store for those calls.");
     using Backend = detail::ErasedBackend<listed...>;
     using Owner = detail::BackendOwner<Backend, true>;
@@ -115,6 +116,9 @@ private:
 ///     auto db = kvilt::Database::open("bank").value();
 ///     auto accounts = kvilt::Map<int, Account>::open(db, "accounts").value();
 ///
+/// Backups, BulkLoad, subscribe() and metrics_of() accept it like a Store. DatabaseOptions turn on the features that
+/// have a cost: compression, the change feed, metrics and events.
+///
 /// Any store with these capabilities can be moved into a Database. See BasicDatabase for the operations, lifetime rules
 /// and thread safety.
 class Database
@@ -128,20 +132,29 @@ public:
     /// In a header-only build, the storage engine is compiled into every source file that calls this function. With
     /// `KVILT_SEPARATE_COMPILATION`, it comes from the `kvilt::compiled` library instead.
     ///
-    /// @tparam Unused Do not specify this. It exists so that files that never call open() do not compile the engine.
+    /// @tparam Libraries The compression libraries that the database can use. Do not specify this; see
+    ///     compression::Linked.
     /// @retval Errc::not_found No store exists in `directory`, and `options.create` is false or `options.read_only` is
     ///     true.
     /// @retval Errc::exists The store already exists, and `options.error_if_exists` is true.
     /// @retval Errc::locked Another store still had the directory open after `options.lock_timeout`.
     /// @retval Errc::incompatible The files were written with different policies or by a newer version of kvilt,
     ///     LevelDB or RocksDB, or a destroy() of the store was interrupted. Also returned if `directory` holds
-    ///     backups, or if the store keeps history for a change feed and this type would write to it without doing so.
-    /// @retval Errc::invalid_option An option is out of range.
+    ///     backups, or if SSTables are compressed with an algorithm that this build does not link.
+    /// @retval Errc::invalid_option An option is out of range, or names an algorithm that this build does not link.
     /// @retval Errc::corruption A file is damaged or missing. See salvage().
     /// @retval Errc::full There is not enough disk space or memory.
     /// @retval Errc::io A file operation failed.
+    template <class Libraries = compression::Linked>
+    [[nodiscard]] static Result<Database> open(const std::string& directory, const DatabaseOptions& options = {}) {
+        return open_with(directory, options, Libraries::codecs);
+    }
+
+private:
+    // A template only so that files that never call open() do not compile the engine.
     template <class Unused = void>
-    [[nodiscard]] static Result<Database> open(const std::string& directory, const DatabaseOptions& options = {});
+    static Result<Database> open_with(const std::string& directory, const DatabaseOptions& options,
+                                      const compression::Codecs& codecs);
 };
 
 static_assert(std::same_as<detail::BackendIn<Database>, detail::DatabaseBackend>);

@@ -1,16 +1,20 @@
-// The options of Database::open(). For policy-specific options, open a DefaultStore and convert it to a Database.
+// The options of Database::open(). For policy-specific options, see default_store_options().
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/core/compression.hpp>
 #include <kvilt/core/duration.hpp>
 
 #include <cstddef>
+#include <functional>
+#include <optional>
 
 namespace kvilt {
 
 struct Environment;
+struct Event;
 
 /// Options for Database::open().
 struct DatabaseOptions {
@@ -18,15 +22,41 @@ struct DatabaseOptions {
     ///
     /// Each commit then waits for the disk. If false, writes still survive a process crash.
     bool sync_every_write = false;
+    /// If positive, a background thread syncs the WAL at this interval, which bounds the writes that a power loss can
+    /// lose. It has no effect with `sync_every_write`.
+    Duration sync_interval{};
     /// The size in bytes at which the memtable is flushed to an SSTable. Must be at least 64 KiB.
     ///
     /// A larger memtable reduces compaction work, but uses more memory and lengthens recovery.
     std::size_t memtable_bytes_max = 64_MiB;
     /// A budget in bytes for the memtables and the WAL segments, of at least 1 MiB, or 0 for no budget.
     ///
-    /// It caps the memtable at a twelfth of the budget. SSTables are read through the kernel's page cache, which the
-    /// budget does not cover.
+    /// It caps the memtable at a twelfth of the budget, and `cache_bytes_max` at a quarter. SSTables are read through
+    /// the kernel's page cache, which the budget does not cover.
     std::size_t memory_bytes_max = 0;
+    /// The algorithm that compresses new SSTables, which must be one of compression::Linked.
+    ///
+    /// If it is not set, the database uses the algorithm of its newest SSTable, or none if it has no SSTable yet.
+    /// Existing SSTables keep their algorithm until a compaction rewrites them. Compression saves disk space, but a
+    /// read that misses the cache has to decompress a block of 16 KiB.
+    std::optional<compression::Kind> compression{};
+    /// The memory in bytes for decompressed blocks, at least 64 KiB. It stays unused unless SSTables are compressed.
+    std::size_t cache_bytes_max = 64_MiB;
+    /// If true, turns on the change feed for subscribe(), unless `read_only` is set.
+    ///
+    /// The store records this, so the feed stays on however it is opened later, until discard_history() turns it off.
+    /// While the feed is on, old WAL segments stay on disk, and each open for writing syncs a small file.
+    bool change_feed = false;
+    /// The disk space in bytes for the history of the change feed. Subscribers that fall further behind get Errc::gap.
+    ///
+    /// The store records the limit while its feed is on: if this is not set, it keeps its last one, or uses 1 GiB.
+    std::optional<std::size_t> history_bytes_max{};
+    /// If true, collects latencies, stalls and errors for metrics_of(). This takes about 70 KiB of memory.
+    bool metrics = false;
+    /// The function to call for each Event, such as a flush, a stall or a background error. Implies `metrics`.
+    ///
+    /// Monitored describes on which threads it runs and what it may do. `<kvilt/monitoring/event.hpp>` defines Event.
+    std::function<void(const Event&)> on_event{};
     /// If true, opens the store for reading only. This fails with Errc::locked while a writer has the store open,
     /// and keeps writers from opening it. To read concurrently with a writer, use open_secondary().
     bool read_only = false;

@@ -7,13 +7,13 @@
 #include <kvilt/core/commit.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/backend/clock_shift.hpp>
-#include <kvilt/detail/engine/engine.hpp>
-#include <kvilt/detail/engine/read/commit_reader.hpp>
+#include <kvilt/detail/engine/any_engines.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/feed/positions.hpp>
 #include <kvilt/detail/shards/batch_parts.hpp>
 
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -28,20 +28,16 @@ namespace kvilt {
 /// store is closed or destroyed, next() fails with Errc::closed, but position() still works.
 template <class Backend>
 class ChangeFeed {
-    using P = typename Backend::Policies;
-
 public:
     /// @cond
     using Positions = std::vector<engine::HistoryPosition>;
 
-    static Result<ChangeFeed> open(detail::BackendRef<Backend> backend, const Positions& positions,
-                                   std::vector<std::string> entries = {}) {
+    static Result<ChangeFeed> open(detail::BackendRef<Backend> backend, std::unique_ptr<engine::AnyHistory> history,
+                                   const Positions& positions, std::vector<std::string> entries = {}) {
         KVILT_TRY(backend.check());
-        ChangeFeed feed(std::move(backend));
+        ChangeFeed feed(std::move(backend), std::move(history));
         for (std::size_t shard = 0; shard < feed.shards_; ++shard) {
-            auto& engine = feed.backend_->engine_at(shard);
-            KVILT_TRY_ASSIGN(reader, engine::CommitReader<P>::open(engine, positions[shard]));
-            KVILT_TRY(reader.peek(engine.last_sequence())); // detects a gap immediately
+            KVILT_TRY_ASSIGN(reader, feed.history_->read_from(shard, positions[shard]));
             feed.readers_->push_back(std::move(reader));
             feed.durable_.push_back(positions[shard].seen);
         }
@@ -49,7 +45,7 @@ public:
         feed.link_ = {.follows = {cluster::encode_positions(positions), feed.position_}, .entries = std::move(entries)};
         if (std::ranges::max(feed.durable_) == 0) feed.link_.follows.emplace_back();
         for (std::size_t shard = 0; shard < feed.shards_; ++shard)
-            (*feed.readers_)[shard].add_timelines(feed.link_.timelines);
+            (*feed.readers_)[shard]->add_timelines(feed.link_.timelines);
         return feed;
     }
     /// @endcond
@@ -68,6 +64,7 @@ public:
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(backend_.check());
+        if (!history_->is_on()) return engine::history_gap("discard_history() has turned the change feed off");
         if (!has_more()) KVILT_TRY(make_durable());
         if (!has_more()) return std::optional<Commit>();
         KVILT_TRY_ASSIGN(records, take_from(choose_shard()));
@@ -87,11 +84,12 @@ public:
     /// @retval other The same codes as next(): Errc::gap, Errc::read_only, Errc::io, Errc::full, Errc::not_found,
     ///     Errc::closed.
     [[nodiscard]] Answer<std::optional<Commit>> next(Duration wait_at_most) {
-        static_assert(P::Threads::many, "kvilt: this store is single-threaded, so no commit can arrive while next() "
-                                        "waits. Call next() without a timeout, or use threads::Many.");
+        static_assert(Provides<Backend, Capability::threads_many>,
+                      "kvilt: this store is single-threaded, so no commit can arrive while next() "
+                      "waits. Call next() without a timeout, or use threads::Many.");
         constexpr std::uint64_t pause_us_max = 2'000;
         KVILT_TRY(backend_.check());
-        Clock& clock = *backend_->engine_at(0).disk().environment.clock;
+        Clock& clock = history_->clock();
         const std::uint64_t begin_us = to_us(clock.monotonic_time());
         for (std::uint64_t pause_us = 50;; pause_us = std::min(2 * pause_us, pause_us_max)) {
             auto commit = next();
@@ -120,18 +118,18 @@ public:
     [[nodiscard]] std::string position() const { return position_; }
 
 private:
-    using Readers = std::vector<engine::CommitReader<P>>;
+    using Readers = std::vector<std::unique_ptr<engine::AnyCommitReader>>;
 
-    explicit ChangeFeed(detail::BackendRef<Backend> backend)
-        : backend_(std::move(backend)), shards_(backend_->engine_count()),
+    ChangeFeed(detail::BackendRef<Backend> backend, std::unique_ptr<engine::AnyHistory> history)
+        : backend_(std::move(backend)), history_(std::move(history)), shards_(history_->shards()),
           readers_(backend_.lifetime(), [] { return Readers(); }) {}
 
-    bool has_backlog(std::size_t shard) const noexcept { return (*readers_)[shard].seen() < durable_[shard]; }
+    bool has_backlog(std::size_t shard) const noexcept { return (*readers_)[shard]->seen() < durable_[shard]; }
 
     // Requires has_more(). The catalogue's shard goes first, so that the drop of a collection is delivered before the
     // rows of its successor. The backlog is a consistent cut and does not grow until it is empty, so no shard starves.
     std::size_t choose_shard() {
-        if (const std::size_t catalogue = backend_->shard_index(map_catalogue_key); has_backlog(catalogue))
+        if (const std::size_t catalogue = history_->shard_index(map_catalogue_key); has_backlog(catalogue))
             return catalogue;
         do next_shard_ = (next_shard_ + 1) % shards_;
         while (!has_backlog(next_shard_));
@@ -140,14 +138,14 @@ private:
 
     void note_position() {
         Positions positions;
-        for (const auto& reader : *readers_) positions.push_back(reader.position());
+        for (const auto& reader : *readers_) positions.push_back(reader->position());
         position_ = cluster::encode_positions(positions);
     }
 
     // Records each shard's published sequence number at a point when no cross-shard batch is half written, then syncs.
     // After that, a power loss cannot undo any commit up to those numbers.
     Result<void> make_durable() {
-        std::vector<Sequence> published = engine::last_sequences(*backend_);
+        std::vector<Sequence> published = history_->last_sequences();
         if (published == durable_) return {};
         KVILT_TRY(backend_->sync());
         durable_ = std::move(published);
@@ -159,7 +157,7 @@ private:
     // steps than there are shards means that the history is damaged.
     Result<Batch> take_from(std::size_t shard) {
         for (std::size_t visited = 0; visited < shards_; ++visited) {
-            KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
+            KVILT_TRY_ASSIGN(frame, (*readers_)[shard]->peek(durable_[shard]));
             if (frame->kind != FrameKind::part) return take({&shard, 1}, false);
             const Bytes parts = descriptor_of(*frame);
             KVILT_TRY_ASSIGN(before, find_shard_to_read_first(parts));
@@ -187,8 +185,8 @@ private:
         const auto descriptor = cluster::BatchParts::parse(parts);
         if (!descriptor || !descriptor->shard_count_fits(shards_)) return damaged_batch();
         descriptor->all_of([&](std::size_t shard, Sequence needed) {
-            if ((*readers_)[shard].seen() >= needed) return true;
-            const auto frame = (*readers_)[shard].peek(needed);
+            if ((*readers_)[shard]->seen() >= needed) return true;
+            const auto frame = (*readers_)[shard]->peek(needed);
             if (!frame)
                 error = frame.error();
             else if ((*frame)->kind != FrameKind::part || descriptor_of(**frame) != parts)
@@ -205,7 +203,7 @@ private:
         const auto parts = cluster::BatchParts::parse(descriptor);
         std::vector<std::size_t> shards;
         parts->all_of([&](std::size_t shard, Sequence first) {
-            if ((*readers_)[shard].seen() < first) shards.push_back(shard);
+            if ((*readers_)[shard]->seen() < first) shards.push_back(shard);
             return true;
         });
         // If a shard were missing or listed twice, the feed would get stuck at this part or deliver a part twice.
@@ -218,14 +216,14 @@ private:
     Result<Batch> take(std::span<const std::size_t> shards, bool has_descriptors) {
         std::vector<Bytes> parts;
         for (const std::size_t shard : shards) {
-            KVILT_TRY_ASSIGN(frame, (*readers_)[shard].peek(durable_[shard]));
+            KVILT_TRY_ASSIGN(frame, (*readers_)[shard]->peek(durable_[shard]));
             parts.push_back(frame->records);
             if (has_descriptors) pass(parts.back());
         }
         Batch records;
         while (add_until_erased_range(parts, records)) {
         }
-        for (const std::size_t shard : shards) (*readers_)[shard].advance();
+        for (const std::size_t shard : shards) (*readers_)[shard]->advance();
         return records;
     }
 
@@ -254,6 +252,7 @@ private:
     static void pass(Bytes& records) noexcept { records.remove_prefix(first(records).bytes()); }
 
     detail::BackendRef<Backend> backend_;
+    std::unique_ptr<engine::AnyHistory> history_; // usable only while the backend is open
     std::size_t shards_;
     detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
     std::string position_{};

@@ -11,13 +11,15 @@
 #include <algorithm>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <utility>
 #include <vector>
 
 namespace kvilt::log {
 
-/// The options of log::WithHistory: the sync and size fields of log::Options, plus a retention limit.
-struct HistoryOptions {
+/// The options of log::WithHistory: the sync and size fields of log::Options, plus the retention settings.
+template <bool on_by_default>
+struct BasicHistoryOptions {
     Sync sync = Sync::never;                ///< When to sync the log to disk; see Options::sync.
     Duration sync_interval = 10ms;          ///< The maximum time between syncs; see Options::sync_interval.
     std::size_t segment_bytes_min = 64_KiB; ///< The size of the first segment; see Options::segment_bytes_min.
@@ -26,41 +28,61 @@ struct HistoryOptions {
 
     /// The amount of history to retain for each shard, in bytes. Beyond this limit the oldest changes are deleted, and
     /// a subscriber that still needs them receives `Errc::gap`. Raising it lets subscribers fall further behind, at the
-    /// cost of disk space.
-    std::size_t history_bytes_max = 1_GiB;
+    /// cost of disk space. The store records the limit: if the option is not set, it keeps its last one, or uses 1 GiB.
+    std::optional<std::size_t> history_bytes_max{};
 
-    /// Returns the options for the underlying log, which are all fields except `history_bytes_max`.
+    /// If true, opening the store for writing turns its change feed on. If false, the feed stays as it is: on if it was
+    /// ever turned on, until discard_history() is called, and otherwise off at no cost.
+    bool keep_history = on_by_default;
+
+    /// Returns the options for the underlying log, which are all fields except the retention settings.
     Options rest() const noexcept {
         return {sync, sync_interval, segment_bytes_min, segment_bytes_max, spare_bytes_max};
     }
 };
 
+/// The options of `log::WithHistory<L>`.
+using HistoryOptions = BasicHistoryOptions<true>;
+
 namespace detail {
 
 // Adds history retention to `Base`, which is a SegmentLog. The engine calls begin_timeline() after recovery, and keep()
-// before it frees segments.
+// before it frees segments. If the store is opened with its feed off, the log behaves exactly like `Base`.
 template <class Base, ThreadsTag Threads>
 class HistoryLog : public Base {
     using typename Base::Segment;
 
 public:
-    static Result<std::unique_ptr<HistoryLog>> open(LogContext context, const HistoryOptions& options) {
+    template <bool on_by_default = true>
+    static Result<std::unique_ptr<HistoryLog>> open(LogContext context,
+                                                    const BasicHistoryOptions<on_by_default>& options) {
         KVILT_TRY(Base::open(context, options.rest())); // validates the context and the options
-        context.keeps_history = true;
-        return std::unique_ptr<HistoryLog>(new HistoryLog(context, options));
+        context.keeps_history = options.keep_history && (on_by_default || !context.read_only);
+        if (!context.keeps_history) {
+            KVILT_TRY_ASSIGN(recorded, has_history(*context.environment.files, context.directory));
+            context.keeps_history = recorded;
+        }
+        const HistorySettings settings{.bytes_max = options.history_bytes_max,
+                                       .is_claimed = context.is_new_store || (options.keep_history && !on_by_default),
+                                       .is_copied = !on_by_default};
+        return std::unique_ptr<HistoryLog>(new HistoryLog(context, options.rest(), settings));
     }
 
     Result<LogScan> scan(const LogState& state) {
-        KVILT_TRY(history_.load(state));
+        if (was_on()) KVILT_TRY(history_.load(state));
         return Base::scan(state);
     }
     Result<std::vector<SealedSegment>> finish_recovery(const LogScan& scan) {
-        if (!this->context().read_only) history_.remove_premature();
+        if (was_on() && !this->context().read_only) history_.remove_premature();
         return Base::finish_recovery(scan);
     }
 
-    // Starts a new Timeline. The engine saves it once the commits up to `recovered` are durable.
-    void begin_timeline(Sequence recovered) { history_.begin_timeline(recovered); }
+    // Starts a new Timeline and returns true, unless the feed is off. The engine saves the timeline once the commits up
+    // to `recovered` are durable.
+    bool begin_timeline(Sequence recovered) {
+        if (was_on()) history_.begin_timeline(recovered);
+        return was_on();
+    }
     Result<void> save_timeline() {
         auto saved = history_.save_timeline();
         while (!saved && saved.error() == Errc::full && drop_history()) saved = history_.save_timeline();
@@ -77,7 +99,7 @@ public:
 
     // Adds segments to the history just before the manifest frees them. No more frames may be appended to them.
     void keep(const std::vector<SegmentNumber>& numbers) {
-        if (numbers.empty()) return;
+        if (numbers.empty() || !history_.is_on()) return;
         const auto [first, last] = std::minmax_element(numbers.begin(), numbers.end());
         if (!Base::sync(*first, *last)) return;
         for (const SegmentNumber number : numbers)
@@ -89,7 +111,7 @@ public:
     // Frees a segment without recycling its file. The file now belongs to the history, and a subscriber may still be
     // reading it.
     void free(SegmentNumber number) {
-        if (auto segment = shared(number); segment != nullptr && segment->number == number) {
+        if (auto segment = was_on() ? shared(number) : nullptr; segment != nullptr && segment->number == number) {
             segment->recyclable = false;
             const std::lock_guard lock(freed_mutex_);
             freed_.push_back(std::move(segment));
@@ -101,7 +123,7 @@ public:
     // the unused space at their ends.
     void remove_freed() {
         kvilt::detail::LeanVector<std::shared_ptr<Segment>> freed;
-        {
+        if (was_on()) {
             const std::lock_guard lock(freed_mutex_);
             freed.swap(freed_);
         }
@@ -116,6 +138,7 @@ public:
 
     const HistoryFiles<Threads>& history() const noexcept { return history_; }
     Result<void> claim_history() { return history_.claim(); }
+    Result<void> discard_history() { return history_.discard(); }
     std::uint64_t identity() const noexcept { return this->context().identity; }
 
     // A live or retained segment. Its bytes remain valid even if the segment is deleted while this object exists.
@@ -154,8 +177,11 @@ public:
     }
 
 private:
-    HistoryLog(const LogContext& context, const HistoryOptions& options)
-        : Base(context, options.rest()), history_(context, options.history_bytes_max) {}
+    HistoryLog(const LogContext& context, const Options& options, const HistorySettings& settings)
+        : Base(context, options), history_(context, settings) {}
+
+    // Stays true after discard_history(), so that no file is recycled that may still have a name in the history.
+    bool was_on() const noexcept { return this->context().keeps_history; }
 
     std::shared_ptr<Segment> shared(SegmentNumber from) const {
         const std::lock_guard lock(this->mutex_);
@@ -174,19 +200,21 @@ private:
 
 /// Adds a change feed (change data capture, CDC) to the log `L`. Use `<kvilt/changes.hpp>` to subscribe to it.
 ///
-/// Segments that the store no longer needs stay on disk as history, up to HistoryOptions::history_bytes_max. Retaining
+/// Segments that the store no longer needs stay on disk as history, up to the option `history_bytes_max`. Retaining
 /// a segment costs one extra sync. The on-disk format is unchanged, so you can add this wrapper to an existing store.
 /// A store that was created with it, or has had a subscriber, refuses a writable open without it; see
-/// Options::discard_history.
+/// discard_history().
 ///
 /// @tparam L A log that uses files: log::Mapped, log::Written or log::Buffered.
-template <LogPolicy L>
+/// @tparam on_by_default The default of the option `keep_history`. With false, the type also opens stores that have no
+///     feed and leaves them so, which is how Database works.
+template <LogPolicy L, bool on_by_default = true>
 struct WithHistory {
     static_assert(L::provides.has(Capability::durable),
                   "kvilt: log::WithHistory requires a log that uses files. Use log::WithHistory<log::Mapped>.");
 
-    /// The options of `L`, plus the retention limit.
-    using Options = HistoryOptions;
+    /// The options of `L`, plus the retention settings.
+    using Options = BasicHistoryOptions<on_by_default>;
     /// This policy fills the log slot.
     static constexpr Slot slot = Slot::log;
     /// The name of this policy in diagnostics.

@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/table/bulk_run.hpp>
 #include <kvilt/detail/table/expiring_retention.hpp>
 #include <kvilt/detail/table/tables.hpp>
 #include <kvilt/env/posix.hpp> // the default environment

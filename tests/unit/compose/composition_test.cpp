@@ -152,7 +152,7 @@ struct Tuned : conflict::Overwrite {
 TEST_CASE("describe lists every option of every slot including custom policies") {
     using C = compose::Composition<minimal::Ordered, minimal::DurableLog, table::None, partition::HashMod,
                                    replication::None, Tuned>;
-    static_assert(typed::count_members<C::Options>() == 12, "describe() must list each new store-wide option");
+    static_assert(typed::count_members<C::Options>() == 13, "describe() must list each new store-wide option");
     const C::Options options{.log = {.sync = Sync::every_write},
                              .partition = {.shards = 1024, .nodes = {{.directory = "/a", .capacity = 1.5}}},
                              .memory_bytes_max = 3_GiB,

@@ -18,6 +18,13 @@
 #include <utility>
 #include <vector>
 
+namespace kvilt::engine {
+template <class P>
+class Engine;
+template <class P>
+std::vector<std::unique_ptr<PinnedFiles>> pin_live_files(const std::vector<Engine<P>*>& engines); // see live_files.hpp
+} // namespace kvilt::engine
+
 namespace kvilt::cluster {
 
 // The location of each node within a backup.
@@ -30,16 +37,15 @@ struct BackupPlaces {
 
     // Describes the directory of an open ring, which the backup must not touch, because its disk may have failed.
     struct Root {
-        const engine::ManifestState* manifest = nullptr; // guarded by the locks that the backup holds
         engine::BackupSource source{};
         engine::StorePermissions permissions{};
     };
     std::optional<Root> root{};
 
-    template <class BackupWriter>
-    Result<void> write_members(BackupWriter& to) const {
+    Result<void> write_members(engine::BackupTarget& to) const {
         if (members.empty()) return {};
-        return to.add(members_name, members.size(), [this](auto use) { return use(Bytes(members)); });
+        return to.add(members_name, members.size(),
+                      [this](engine::BackupTarget::Use use) { return use(Bytes(members)); });
     }
 
     // Returns the directory of a node, or of a shard if the store is not a ring.
@@ -77,6 +83,10 @@ public:
     }
 
     const std::vector<Engine*>& engines() const noexcept { return engines_; }
+    // The caller holds the locks that guard the ring's manifest.
+    engine::PinnedStore pin(const engine::ManifestState& root) const {
+        return {root, engine::pin_live_files(engines_)};
+    }
     const BackupPlaces& places() const noexcept { return places_; }
     const std::vector<NodeId>& down() const noexcept { return down_; }
 

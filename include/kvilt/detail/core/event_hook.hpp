@@ -32,6 +32,21 @@ struct EventHookOf<MemTable> {
     using type = typename MemTable::EventHook;
 };
 
+// An empty placeholder for the option `metrics` of a store whose type decides whether it is monitored.
+struct NoSwitch {
+    NoSwitch() = default;
+    template <class Bool>
+    constexpr NoSwitch(const Bool&) { // NOLINT: implicit, to accept any value
+        static_assert(std::is_void_v<Bool>,
+                      "kvilt: only Database and DefaultStore have the option .metrics. For another store, include "
+                      "<kvilt/monitoring.hpp> and declare it as kvilt::Monitored<Store>.");
+    }
+};
+
+// Whether a store with this memtable policy has a monitor only if its options ask for one.
+template <class MemTable>
+concept OptionallyMonitored = requires { requires MemTable::EventHook::is_optional; };
+
 // A monitor whose events wait for the end of a deferral. ThreadState owns a list of these.
 struct DeferredHook {
     using Deliver = void (*)(void* monitor) noexcept;

@@ -14,8 +14,15 @@
 #include <type_traits>
 
 namespace kvilt {
+struct Metrics;
 struct Stats;
 } // namespace kvilt
+
+namespace kvilt::engine { // see detail/engine/any_engines.hpp
+class AnyHistory;
+class AnyLoad;
+struct StoreFiles;
+} // namespace kvilt::engine
 
 namespace kvilt::detail {
 
@@ -101,8 +108,8 @@ public:
     std::shared_ptr<const void> keeps_open{}; // in a secondary, the state that the transaction reads
 };
 
-// Owns a store. Maintenance calls that do not apply to the store are no-ops, except for checkpoint() and
-// approximate_size(), which fail.
+// Owns a store, and is its maintenance interface. Maintenance calls that do not apply to the store are no-ops if they
+// have no result to deliver, and otherwise fail.
 class AnyOwner : public AnyBackend {
 public:
     using AnyBackend::AnyBackend;
@@ -125,6 +132,12 @@ public:
     virtual Stats stats() const = 0;
     virtual Result<bool> refresh() { return false; }           // only a secondary can fall behind
     virtual bool apply_foreign_commit(Bytes) { return false; } // see Engine; false if the store is of another kind
+
+    // These deliver through a reference, so that their result types need not be complete in every file with a Database.
+    virtual Result<void> describe_files(engine::StoreFiles& files) = 0;
+    virtual Result<void> begin_load(bool direct_io, std::unique_ptr<engine::AnyLoad>& load) = 0;
+    virtual Result<void> open_history(std::unique_ptr<engine::AnyHistory>& history) = 0;
+    virtual Result<void> read_metrics(Metrics& metrics) const = 0;
 
     virtual Result<void> check_may_close() const = 0;
     virtual void stop_events() noexcept = 0;

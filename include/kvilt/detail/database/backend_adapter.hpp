@@ -205,6 +205,9 @@ private:
     typename B::Transaction transaction_;
 };
 
+template <class B>
+class EachEngine; // detail/shards/each_engine.hpp, which <kvilt/store.hpp> includes
+
 // Owns an open store of type S, whose backend has type B. The store is moved in, so its handles stay valid.
 template <class S, class B, class Erased>
 class StoreAdapter final : public BackendAdapter<AnyOwner, B, Erased> {
@@ -213,6 +216,8 @@ class StoreAdapter final : public BackendAdapter<AnyOwner, B, Erased> {
 
     template <Capability needed>
     static constexpr bool forwards = Provides<B, needed> && Provides<Erased, needed>;
+    // Other handles, such as those of secondaries, are spared the time that backups, loads and feeds take to compile.
+    static constexpr bool reaches_engines = forwards<Capability::checkpoints> && Provides<Erased, Capability::syncs>;
 
 public:
     explicit StoreAdapter(S&& store)
@@ -273,8 +278,34 @@ public:
         return {};
     }
 
+    Result<void> describe_files([[maybe_unused]] engine::StoreFiles& files) override {
+        if constexpr (reaches_engines) return EachEngine<B>(backend_).describe_files(files);
+        return failure(Errc::invalid_argument, "back up",
+                       "the database wraps a remote or replicated store: pass a ring itself to Backups::add(), and "
+                       "copy() a remote store");
+    }
+    Result<void> begin_load([[maybe_unused]] bool direct_io,
+                            [[maybe_unused]] std::unique_ptr<engine::AnyLoad>& load) override {
+        if constexpr (reaches_engines)
+            if constexpr (EachEngine<B>::can_load) return EachEngine<B>(backend_).begin_load(direct_io, load);
+        return failure(Errc::invalid_argument, "bulk load",
+                       "the database wraps a store that is remote, is replicated or lacks table::Lsm: use apply()");
+    }
+    Result<void> open_history([[maybe_unused]] std::unique_ptr<engine::AnyHistory>& history) override {
+        if constexpr (reaches_engines)
+            if constexpr (EachEngine<B>::has_history) return EachEngine<B>(backend_).open_history(history);
+        return failure(Errc::invalid_argument, "subscribe",
+                       "the database wraps a store without a local change feed: use Database::open() with "
+                       "{.change_feed = true}, or give the store log::WithHistory");
+    }
+    Result<void> read_metrics([[maybe_unused]] Metrics& metrics) const override {
+        if constexpr (Provides<B, Capability::monitored>) return backend_.read_metrics(metrics);
+        return failure(Errc::invalid_argument, "read metrics",
+                       "the database wraps a store without a monitor: use Database::open() with {.metrics = true}, "
+                       "declare the store as kvilt::Monitored<S>, or call stats()");
+    }
     bool apply_foreign_commit([[maybe_unused]] Bytes records) override {
-        if constexpr (Provides<B, Capability::tables, Capability::durable, Capability::checkpoints> &&
+        if constexpr (reaches_engines && Provides<B, Capability::tables, Capability::durable> &&
                       !Provides<B, Capability::sharded>)
             return backend_.engine_at(0).apply_foreign_commit(records);
         return false;

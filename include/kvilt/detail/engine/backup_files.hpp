@@ -5,6 +5,7 @@
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/storage/frame.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/engine/any_engines.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/env/environment.hpp>
 
@@ -116,7 +117,7 @@ KVILT_DECL Result<bool> copy_backup_file(const Environment& environment, const s
                                          const BackupFile& file, std::string to, CopyProgress& progress);
 
 // Writes one backup. Files that are unchanged since the previous backup become hard links to its files.
-class BackupWriter {
+class BackupWriter final : public BackupTarget {
 public:
     struct Place {
         std::uint64_t number = 0;
@@ -127,8 +128,8 @@ public:
     BackupWriter(const Environment& environment, Place to, const Place* earlier, CopyProgress& progress)
         : environment_(environment), to_(std::move(to)), earlier_(earlier), progress_(progress) {}
 
-    const Environment& environment() const noexcept { return environment_; }
-    const std::string& directory() const noexcept { return to_.directory; }
+    const Environment& environment() const noexcept override { return environment_; }
+    const std::string& directory() const noexcept override { return to_.directory; }
     BackupList& list() noexcept { return to_.list; }
 
     // Fails if the previous backup was taken from a different store. A copy of the same store is rejected too, as long
@@ -136,32 +137,11 @@ public:
     // the owner of the original.
     KVILT_DECL Result<void> check_same_store(std::uint64_t identity, const BackupSource& source) const;
 
-    // Returns the size of the file at `path` in the previous backup, or 0 if there is no such file.
-    KVILT_DECL std::uint64_t earlier_bytes(const std::string& path) const noexcept;
-
-    // Adds a file. `read(use)` must call `use(Bytes)` for each chunk of the contents, and propagate its errors. It is
-    // called a second time if the file turns out not to be shareable.
-    template <class Read>
-    Result<void> add(const std::string& path, std::uint64_t bytes, Read&& read) {
-        const BackupFile* const same = earlier_ == nullptr ? nullptr : earlier_->list.find(path);
-        if (same != nullptr && same->bytes == bytes) {
-            ContentHash hash;
-            KVILT_TRY(read([&](Bytes part) {
-                hash.add(part);
-                progress_.add(part.size());
-                return Result<void>();
-            }));
-            if (hash.value() == same->hash && share(*same)) {
-                to_.list.files.push_back(*same);
-                return {};
-            }
-        }
-        if (same == nullptr || same->bytes != bytes) progress_.add(bytes);
-        return write(path, read);
-    }
-
-    // Adds a file that is already in the backup directory to the list.
-    KVILT_DECL Result<void> add_existing(const std::string& path);
+    KVILT_DECL std::uint64_t earlier_bytes(const std::string& path) const noexcept override;
+    KVILT_DECL Result<void> add(const std::string& path, std::uint64_t bytes, Read read) override;
+    KVILT_DECL Result<void> add_file(const std::string& path, std::uint64_t bytes, const File& file) override;
+    KVILT_DECL Result<void> add_existing(const std::string& path) override;
+    KVILT_DECL Result<void> add_manifest(const std::string& place, const ManifestState& manifest) override;
 
 private:
     std::string place_of(const std::string& path) const { return to_.directory + "/" + path; }
@@ -172,23 +152,7 @@ private:
     // links, in which case the caller writes a copy.
     KVILT_DECL bool share(const BackupFile& file) const;
 
-    template <class Read>
-    Result<void> write(const std::string& path, Read& read) {
-        KVILT_TRY_ASSIGN(file, environment_.files->open(place_of(path), OpenMode::create));
-        BackupFile added{.path = path, .origin = to_.number};
-        ContentHash hash;
-        KVILT_TRY(read([&](Bytes part) {
-            auto written = file->write_at(added.bytes, part);
-            hash.add(part);
-            added.bytes += part.size();
-            return written;
-        }));
-        KVILT_TRY(file->sync());
-        KVILT_TRY(file->close());
-        added.hash = hash.value();
-        to_.list.files.push_back(std::move(added));
-        return {};
-    }
+    KVILT_DECL Result<void> write(const std::string& path, Read read);
 
     Environment environment_;
     Place to_;

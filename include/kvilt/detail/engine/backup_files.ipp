@@ -161,6 +161,56 @@ KVILT_DECL std::uint64_t BackupWriter::earlier_bytes(const std::string& path) co
     return file == nullptr ? 0 : file->bytes;
 }
 
+KVILT_DECL Result<void> BackupWriter::add(const std::string& path, std::uint64_t bytes, Read read) {
+    const BackupFile* const same = earlier_ == nullptr ? nullptr : earlier_->list.find(path);
+    if (same != nullptr && same->bytes == bytes) {
+        ContentHash hash;
+        KVILT_TRY(read([&](Bytes part) {
+            hash.add(part);
+            progress_.add(part.size());
+            return Result<void>();
+        }));
+        if (hash.value() == same->hash && share(*same)) {
+            to_.list.files.push_back(*same);
+            return {};
+        }
+    }
+    if (same == nullptr || same->bytes != bytes) progress_.add(bytes);
+    return write(path, read);
+}
+
+KVILT_DECL Result<void> BackupWriter::write(const std::string& path, Read read) {
+    KVILT_TRY_ASSIGN(file, environment_.files->open(place_of(path), OpenMode::create));
+    BackupFile added{.path = path, .origin = to_.number};
+    ContentHash hash;
+    KVILT_TRY(read([&](Bytes part) {
+        auto written = file->write_at(added.bytes, part);
+        hash.add(part);
+        added.bytes += part.size();
+        return written;
+    }));
+    KVILT_TRY(file->sync());
+    KVILT_TRY(file->close());
+    added.hash = hash.value();
+    to_.list.files.push_back(std::move(added));
+    return {};
+}
+
+KVILT_DECL Result<void> BackupWriter::add_file(const std::string& path, std::uint64_t bytes, const File& file) {
+    return add(path, bytes, [&](Use use) { return read_parts(file, use); });
+}
+
+KVILT_DECL Result<void> BackupWriter::add_manifest(const std::string& place, const ManifestState& manifest) {
+    const std::string folder = place_of(place); // ends with a slash
+    auto made = Manifest::create(environment_, folder, manifest);
+    if (!made) return std::unexpected(std::move(made).error());
+    KVILT_TRY_ASSIGN(file, environment_.files->open(folder + manifest_name(1), OpenMode::write));
+    KVILT_TRY(file->resize(made->bytes())); // trim the space reserved for further edits
+    KVILT_TRY(file->sync());
+    KVILT_TRY(add_existing(place + manifest_name(1)));
+    return Manifest::mark_backup(environment_, folder);
+}
+
 KVILT_DECL Result<void> BackupWriter::add_existing(const std::string& path) {
     KVILT_TRY_ASSIGN(file, environment_.files->open(place_of(path), OpenMode::read));
     BackupFile added{.path = path, .origin = to_.number};

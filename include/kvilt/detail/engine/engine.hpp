@@ -398,6 +398,9 @@ public:
         const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(checkpoint_data(directory));
         KVILT_TRY(state_->disk.copy_catalogue_to(directory));
+        if constexpr (P::keeps_history)
+            KVILT_TRY(state_->log->history().copy_settings_to(*disk().environment.files,
+                                                              disk().resolve_user_path(directory)));
         if constexpr (expires)
             if (!is_shard()) return expiry_.copy_clock(directory);
         return {};

@@ -2,7 +2,7 @@
 // docs/decisions/0038-backups-share-files.md
 #pragma once
 
-#include <kvilt/detail/engine/backup_files.hpp>
+#include <kvilt/detail/engine/any_engines.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
@@ -20,7 +20,7 @@ namespace kvilt::engine {
 // Pins the SSTables and log segments that were live at construction. The engine must outlive this object.
 template <class P>
     requires P::on_disk
-class LiveFiles {
+class LiveFiles final : public PinnedFiles {
 public:
     // The caller holds the maintainer lock and the writer lock.
     explicit LiveFiles(State<P>& state) : state_(&state), manifest_(state.manifest().state()) {
@@ -34,7 +34,7 @@ public:
         if constexpr (P::tables) tables_ = state.tables->prepare({}).version;
     }
 
-    std::uint64_t bytes() const {
+    std::uint64_t bytes() const override {
         std::uint64_t sum = 0;
         for (const Segment& segment : segments_) sum += segment.end;
         if constexpr (P::tables)
@@ -42,11 +42,9 @@ public:
         return sum;
     }
 
-    std::uint64_t identity() const noexcept { return manifest_.identity; }
+    std::uint64_t identity() const noexcept override { return manifest_.identity; }
 
-    // Writes the pinned state to a backup. `place` is empty or a subdirectory name that ends with a slash. CURRENT
-    // marks the result as a backup, so it cannot be opened as a store. Returns Errc::corruption if a file is damaged.
-    Result<void> write(BackupWriter& to, const std::string& place) {
+    Result<void> write(BackupTarget& to, const std::string& place) override {
         if constexpr (P::durable) {
             for (const Segment& segment : segments_) {
                 // Verify before copying, because a corrupt record length would derail the copy.
@@ -60,7 +58,7 @@ public:
             for (const TableFile& table : state_->tables->files(*tables_)) {
                 std::string name;
                 KVILT_TRY_ASSIGN(file, state_->tables->open_to_copy(table.number, name));
-                KVILT_TRY(to.add(place + name, table.bytes, [&](auto use) { return read_parts(*file, use); }));
+                KVILT_TRY(to.add_file(place + name, table.bytes, *file));
                 KVILT_TRY(state_->tables->verify_copy(table.number, *to.environment().files,
                                                       to.directory() + "/" + place + name));
             }
@@ -69,19 +67,12 @@ public:
                 KVILT_TRY(state_->snapshots.clock().copy_to(*to.environment().files, to.directory() + "/" + place));
                 KVILT_TRY(to.add_existing(place + "CLOCK"));
             }
-        return write_manifest(to, place, manifest_);
-    }
-
-    static Result<void> write_manifest(BackupWriter& to, const std::string& place, const ManifestState& manifest) {
-        const std::string directory = to.directory() + "/" + place; // ends with a slash
-        auto made = Manifest::create(to.environment(), directory, manifest);
-        if (!made) return std::unexpected(std::move(made).error());
-        const std::string path = directory + manifest_name(1);
-        KVILT_TRY_ASSIGN(file, to.environment().files->open(path, OpenMode::write));
-        KVILT_TRY(file->resize(made->bytes())); // trim the space reserved for further edits
-        KVILT_TRY(file->sync());
-        KVILT_TRY(to.add_existing(place + manifest_name(1)));
-        return Manifest::mark_backup(to.environment(), directory);
+        if constexpr (P::keeps_history) {
+            KVILT_TRY_ASSIGN(
+                copied, state_->log->history().copy_settings_to(*to.environment().files, to.directory() + "/" + place));
+            if (copied) KVILT_TRY(to.add_existing(place + "HISTORY"));
+        }
+        return to.add_manifest(place, manifest_);
     }
 
 private:
@@ -116,14 +107,15 @@ private:
     // A segment can grow between backups, so it is stored in parts that are named after their offsets, and only the new
     // tail is written. A part that is small compared with the data after it is merged into the new part. Otherwise,
     // frequent backups would accumulate many small files.
-    static Result<void> write_segment(BackupWriter& to, const std::string& place, const Segment& segment) {
+    static Result<void> write_segment(BackupTarget& to, const std::string& place, const Segment& segment) {
         constexpr std::uint64_t smallest_share = 16;
         for (std::uint64_t at = 0; at < segment.end;) {
             const std::string path = place + name_of(segment.number) + "." + std::to_string(at);
             const std::uint64_t rest = segment.end - at;
             const std::uint64_t known = to.earlier_bytes(path);
             const std::uint64_t bytes = known <= rest && known >= rest / smallest_share && known > 0 ? known : rest;
-            KVILT_TRY(to.add(path, bytes, [&](auto use) { return read_segment(segment, at, at + bytes, use); }));
+            KVILT_TRY(
+                to.add(path, bytes, [&](BackupTarget::Use use) { return read_segment(segment, at, at + bytes, use); }));
             at += bytes;
         }
         return {};
@@ -131,8 +123,8 @@ private:
 
     // Reads bytes [begin, end) of a segment, with the version-chain links zeroed. The links change at run time and are
     // meaningless on disk, and zeroing them makes a segment's bytes identical in every backup.
-    template <class Use>
-    static Result<void> read_segment(const Segment& segment, std::size_t begin, std::size_t end, Use& use) {
+    static Result<void> read_segment(const Segment& segment, std::size_t begin, std::size_t end,
+                                     BackupTarget::Use use) {
         static constexpr char no_link[LogRecord::checksum_begin] = {};
         std::string part;
         const auto append = [&](std::size_t at, Bytes bytes) {
@@ -170,13 +162,14 @@ private:
 
 // Pins the files of all engines at a single point in time. The results are in shard order.
 template <class P>
-std::vector<std::unique_ptr<LiveFiles<P>>> pin_live_files(const std::vector<Engine<P>*>& engines) {
+std::vector<std::unique_ptr<PinnedFiles>> pin_live_files(const std::vector<Engine<P>*>& engines) {
     std::vector<std::unique_lock<decltype(State<P>::maintainer)>> maintainers;
     for (Engine<P>* const engine : engines) maintainers.emplace_back(engine->state().maintainer);
     std::vector<std::unique_lock<typename State<P>::WriterMutex>> writers;
     for (Engine<P>* const engine : engines) writers.emplace_back(engine->state().writer);
-    std::vector<std::unique_ptr<LiveFiles<P>>> pinned;
-    for (Engine<P>* const engine : engines) pinned.push_back(std::make_unique<LiveFiles<P>>(engine->state()));
+    std::vector<std::unique_ptr<PinnedFiles>> pinned;
+    for (Engine<P>* const engine : engines)
+        pinned.push_back(std::unique_ptr<PinnedFiles>(new LiveFiles<P>(engine->state())));
     return pinned;
 }
 

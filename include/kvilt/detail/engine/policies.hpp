@@ -44,7 +44,8 @@ struct EnginePolicies {
     static constexpr bool evicting = MemTable::provides.has(Capability::evicting);
     static constexpr bool durable = LogKind::provides.has(Capability::durable);
     static constexpr bool tables = Table::present;
-    static constexpr bool on_disk = durable || tables; // the store has a directory
+    static constexpr bool on_disk = durable || tables;                          // the store has a directory
+    static constexpr bool keeps_history = requires { LogKind::keeps_history; }; // if the store's feed is on
     static constexpr bool erases_ranges = tables || (ordered && !evicting);
     // True if the engine itself checks deadlines. In a ring, the nodes check them instead.
     static constexpr bool expires = Conflict::provides.has(Capability::expires) && Conflict::stamp_bytes == 0;

@@ -248,8 +248,9 @@ private:
         next.formats = state_->options.formats;
         // A log with history starts a new timeline on every open, so there is always something to write.
         constexpr bool has_history = requires { state_->log->history(); };
-        if constexpr (has_history) state_->log->begin_timeline(state_->published.load());
-        scan_.recorded = !has_history && state_->published.load() != 0 && next.log.describes(scan_.segments);
+        bool is_new_timeline = false;
+        if constexpr (has_history) is_new_timeline = state_->log->begin_timeline(state_->published.load());
+        scan_.recorded = !is_new_timeline && state_->published.load() != 0 && next.log.describes(scan_.segments);
         next.log = {};
         if constexpr (P::durable) {
             KVILT_TRY_ASSIGN(sealed, state_->log->finish_recovery(scan_));

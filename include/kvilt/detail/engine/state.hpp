@@ -186,7 +186,7 @@ struct State {
         if constexpr (P::expires) snapshots.use(options.expiry.clock);
         if constexpr (Monitored<P>) {
             monitor.use(options.monitor);
-            snapshots.use_monitor(monitor.shared());
+            if (monitor.is_on()) snapshots.use_monitor(monitor.shared());
         }
     }
     State(const State&) = delete;

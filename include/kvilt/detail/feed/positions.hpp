@@ -1,7 +1,7 @@
 // Encodes a subscriber's position in a change feed.
 #pragma once
 
-#include <kvilt/detail/engine/read/commit_reader.hpp>
+#include <kvilt/detail/engine/any_engines.hpp>
 
 #include <algorithm>
 #include <span>

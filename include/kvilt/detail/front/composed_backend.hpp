@@ -59,8 +59,7 @@ auto engine_options(const typename C::Options& options) {
         add("replication", C::Replication::format);
         add("conflict", EnginePolicies::Conflict::format);
     }
-    if constexpr (engine::Monitored<EnginePolicies>)
-        chosen.monitor = engine::MonitorOf<EnginePolicies>::make(options.on_event);
+    if constexpr (engine::Monitored<EnginePolicies>) chosen.monitor = engine::MonitorOf<EnginePolicies>::make(options);
     if constexpr (EnginePolicies::expires) chosen.expiry.chosen = options.conflict;
     return chosen;
 }

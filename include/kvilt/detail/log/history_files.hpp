@@ -37,11 +37,20 @@ inline std::optional<SealedSegment> parse_history_file(const std::string& name) 
     return found;
 }
 
+struct HistorySettings {
+    std::optional<std::size_t> bytes_max{}; // overrides the recorded limit
+    bool is_claimed = false;                // see HistoryFiles::claim()
+    bool is_copied = false;                 // see HistoryFiles::copy_settings_to()
+};
+
 // Thread-safe. Archiving is best effort and never stops the store: if a segment cannot be kept, subscribers see a gap.
 template <ThreadsTag Threads>
 class HistoryFiles {
 public:
-    HistoryFiles(const LogContext& context, std::size_t bytes_max) : context_(context), bytes_max_(bytes_max) {}
+    HistoryFiles(const LogContext& context, const HistorySettings& settings)
+        : context_(context), settings_(settings), on_(context.keeps_history) {}
+
+    bool is_on() const noexcept { return on_.load(); }
 
     // Discovers the files left by earlier processes. If a process archived a segment but exited before freeing it, the
     // segment is still part of the log. Its history file is then "premature", and remove_premature() deletes it.
@@ -60,10 +69,13 @@ public:
                 kept_.push_back(*segment);
         }
         std::sort(kept_.begin(), kept_.end(), [](const auto& a, const auto& b) { return a.number < b.number; });
-        claimed_ = context_.is_new_store;
+        claimed_ = settings_.is_claimed;
         if (!context_.read_only)
             KVILT_TRY(kvilt::detail::check_replaceable(files(), path_of(std::string(timelines_file))));
-        return read_timelines();
+        bytes_max_ = std::max(bytes_max_, bytes(lock)); // older releases did not record their limit
+        KVILT_TRY(read_timelines());
+        bytes_max_ = settings_.bytes_max.value_or(bytes_max_);
+        return {};
     }
 
     // Must be called before the manifest is rewritten. The caller syncs the directory afterwards.
@@ -101,10 +113,34 @@ public:
     Result<void> claim() {
         const kvilt::detail::MutexLock lock(mutex_);
         KVILT_ASSERT(!unsaved_);
-        if (claimed_ || context_.read_only) return {};
+        if (claimed_ || context_.read_only || !is_on()) return {};
         KVILT_TRY(write_timelines(true));
         claimed_ = true;
         return {};
+    }
+
+    // Turns the feed off. Removing HISTORY is the commit point, after which any open deletes the remaining files.
+    Result<void> discard() {
+        const kvilt::detail::MutexLock lock(mutex_);
+        if (!context_.keeps_history) return {};
+        KVILT_TRY(kvilt::detail::remove_own(files(), path_of(std::string(timelines_file))));
+        on_.store(false);
+        unsaved_ = false;
+        timelines_.clear();
+        KVILT_TRY(files().sync_directory(context_.directory));
+        trim(0);
+        return {};
+    }
+
+    // Gives a backup or a checkpoint a HISTORY file without timelines, so that the copy has its feed on too. Returns
+    // false if there is no need, because the feed is off or the store's type always turns it on.
+    Result<bool> copy_settings_to(FileSystem& to, const std::string& directory) const {
+        if (!settings_.is_copied || !is_on()) return false;
+        KVILT_TRY_ASSIGN(file, to.open(directory + "/" + std::string(timelines_file), OpenMode::create));
+        KVILT_TRY(file->write_at(0, encode(false, {})));
+        KVILT_TRY(file->sync());
+        KVILT_TRY(to.sync_directory(directory));
+        return true;
     }
 
     // Returns the current timeline. Its id is 0 if the store has never started one.
@@ -141,7 +177,7 @@ public:
         const kvilt::detail::MutexLock lock(mutex_);
         if (find(number) != kept_.end()) return; // already archived by an earlier, failed attempt to free it
         kept_.push_back(segment);
-        trim(bytes_max_);
+        trim(is_on() ? bytes_max_ : 0);
     }
 
     // Trims the unused tail of an archived segment's file. Returns true if there was anything to trim.
@@ -247,21 +283,31 @@ private:
         const Bytes body = text.substr(0, text.size() - 8);
         if (!header || header->version != version || header->identity != context_.identity) return;
         if (checksum64(body, 0) != coding::load<std::uint64_t>(text.data() + body.size())) return;
-        claimed_ = header->number != unclaimed_history;
+        claimed_ = header->number != unclaimed_history || settings_.is_claimed;
+        if (const std::uint64_t recorded = header->synced.packed(); recorded != 0) bytes_max_ = recorded;
         for (std::size_t at = FileHeader::bytes; at + 16 <= body.size(); at += 16)
             timelines_.push_back(
                 {coding::load<std::uint64_t>(body.data() + at), coding::load<std::uint64_t>(body.data() + at + 8)});
     }
 
-    Result<void> write_timelines(bool claimed) const KVILT_REQUIRES(mutex_) {
+    // The header has no use for a log position, so that field holds the size limit. 0 means that none is recorded.
+    std::string encode(bool claimed, const std::vector<Timeline>& timelines) const {
         std::string text(FileHeader::bytes, '\0');
-        FileHeader{.version = version, .number = claimed ? 0 : unclaimed_history, .identity = context_.identity}.write(
-            text.data(), "his");
-        for (const Timeline& one : timelines_) {
+        const FileHeader header{.version = version,
+                                .number = claimed ? 0 : unclaimed_history,
+                                .identity = context_.identity,
+                                .synced = LogPosition::unpack(std::max<std::uint64_t>(bytes_max_, 1))};
+        header.write(text.data(), "his");
+        for (const Timeline& one : timelines) {
             coding::append(text, one.id);
             coding::append(text, one.begin);
         }
         coding::append(text, checksum64(text, 0));
+        return text;
+    }
+
+    Result<void> write_timelines(bool claimed) const KVILT_REQUIRES(mutex_) {
+        const std::string text = encode(claimed, timelines_);
         const std::string path = path_of(std::string(timelines_file));
         std::string fresh = path + new_file_suffix;
         KVILT_TRY_ASSIGN(file, kvilt::detail::create_temporary(files(), fresh));
@@ -272,7 +318,9 @@ private:
     }
 
     const LogContext context_;
-    const std::size_t bytes_max_;
+    const HistorySettings settings_;
+    std::size_t bytes_max_ = 1_GiB;              // changes only in load()
+    typename Threads::template Atomic<bool> on_; // cleared under mutex_
     mutable Mutex mutex_{};
     bool claimed_ KVILT_GUARDED_BY(mutex_) = false;
     bool unsaved_ KVILT_GUARDED_BY(mutex_) = false;

@@ -27,6 +27,9 @@ inline constexpr std::string_view timelines_file = "HISTORY";
 // The `number` in the header of HISTORY, if history was added to an existing store and no one has subscribed yet.
 inline constexpr std::uint32_t unclaimed_history = 1;
 
+// Returns whether the store in the directory has its change feed on.
+KVILT_DECL Result<bool> has_history(FileSystem& files, const std::string& directory);
+
 // Returns whether the directory has a history that subscribers may depend on.
 KVILT_DECL Result<bool> has_claimed_history(FileSystem& files, const std::string& directory);
 

@@ -22,10 +22,15 @@ KVILT_DECL std::optional<std::uint32_t> segment_file_number(std::string_view nam
     return static_cast<std::uint32_t>(number);
 }
 
+KVILT_DECL Result<bool> has_history(FileSystem& files, const std::string& directory) {
+    KVILT_TRY_ASSIGN(origin, kvilt::detail::origin_of(files, directory + "/" + std::string(timelines_file)));
+    return origin == kvilt::detail::Origin::store;
+}
+
 KVILT_DECL Result<bool> has_claimed_history(FileSystem& files, const std::string& directory) {
+    KVILT_TRY_ASSIGN(exists, has_history(files, directory));
+    if (!exists) return false;
     const std::string path = directory + "/" + std::string(timelines_file);
-    KVILT_TRY_ASSIGN(origin, kvilt::detail::origin_of(files, path));
-    if (origin != kvilt::detail::Origin::store) return false;
     KVILT_TRY_ASSIGN(head, kvilt::detail::read_head(files, path, FileHeader::bytes));
     const auto header = FileHeader::read(head, "his");
     return !header || header->number != unclaimed_history;
@@ -44,8 +49,9 @@ find_unused_files(const LogContext& context, const std::vector<std::string>& nam
                     Errc::incompatible, "open store",
                     context.directory +
                         " keeps history for a change feed, and this store type does not: "
-                        "open it with log::WithHistory or with {.read_only = true}, or delete the history by "
-                        "opening a Store with {.log = {.discard_history = true}}");
+                        "open it as a Database, with log::WithHistory or with {.read_only = true}, or delete the "
+                        "history with kvilt::discard_history() or by opening it with {.log = {.discard_history = "
+                        "true}}");
         }
         const auto kind = kvilt::detail::kind_of_file(name);
         const bool is_history = kind == FileKind::timelines || kind == FileKind::archive;

@@ -5,7 +5,8 @@
 
 namespace kvilt::salvaging {
 
-KVILT_DECL TableScanner::TableScanner(FileSystem& files, Table table, std::uint64_t identity, compression::Codecs decompressor)
+KVILT_DECL TableScanner::TableScanner(FileSystem& files, Table table, std::uint64_t identity,
+                                      compression::Codecs decompressor)
     : files_(&files), table_(std::move(table)), identity_(identity), decompressor_(decompressor) {
     if (table_.listed) lost_from_ = table_.listed->key_first;
 }
@@ -80,10 +81,11 @@ KVILT_DECL Result<bool> TableScanner::unpack(const Trailer& trailer, std::string
     if (!decompressor_.has(trailer.compression))
         return failure(Errc::incompatible, "salvage",
                        table_.path + " is compressed with " + std::string(name_of(trailer.compression)) +
-                           ": for a Database, " + kvilt::detail::how_to_link(trailer.compression) + "; a Store needs that compression policy, or the option table.codecs");
+                           ": for a Database, " + kvilt::detail::how_to_link(trailer.compression) +
+                           "; a Store needs that compression policy, or the option table.codecs");
     const std::string stored = std::exchange(block, std::string(trailer.body_bytes, '\0'));
     return decompressor_[trailer.compression].decompress(Bytes(stored).substr(0, trailer.payload_bytes), block.data(),
-                                    block.size());
+                                                         block.size());
 }
 
 KVILT_DECL bool TableScanner::complete() const {

@@ -84,6 +84,11 @@ public:
         return newest()->store->approximate_size(range);
     }
     Stats stats() const override { return newest()->store->stats(); }
+    Result<void> read_metrics(Metrics& metrics) const override { return newest()->store->read_metrics(metrics); }
+    Result<void> open_history(std::unique_ptr<engine::AnyHistory>&) override {
+        return failure(Errc::invalid_argument, "subscribe",
+                       "a secondary has no change feed: subscribe in the process that writes, or call refresh()");
+    }
     Result<void> sync() override { return {}; }
     void wait_for_checkpoint() override {}
     Result<void> check_may_close() const override { return newest()->store->check_may_close(); }
@@ -110,6 +115,8 @@ public:
     Result<void> compact_range(const Range&) override { return refuse("compact"); }
     Result<void> resume() override { return refuse("resume"); }
     Result<void> checkpoint(const std::string&) override { return refuse("checkpoint"); }
+    Result<void> describe_files(engine::StoreFiles&) override { return refuse("back up"); }
+    Result<void> begin_load(bool, std::unique_ptr<engine::AnyLoad>&) override { return refuse("bulk load"); }
 
 private:
     // A generation, and either null or one of its own snapshots. take_snapshot() returns a pointer to a Point.

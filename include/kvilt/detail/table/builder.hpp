@@ -150,8 +150,11 @@ private:
         return kind == compression::Kind::none ? 16 : 12;
     }
 
-    TableBuilder(const TableContext& context, std::uint64_t number, std::size_t block_bytes, compression::Kind kind, OutputFile output)
-        : identity_(context.identity), number_(number), kind_(kind), codecs_(&compression::codecs_of<Compression>(context.codecs)), output_(std::move(output)), block_(block_bytes, key_bytes_per_entry(kind)) {}
+    TableBuilder(const TableContext& context, std::uint64_t number, std::size_t block_bytes, compression::Kind kind,
+                 OutputFile output)
+        : identity_(context.identity), number_(number), kind_(kind),
+          codecs_(&compression::codecs_of<Compression>(context.codecs)), output_(std::move(output)),
+          block_(block_bytes, key_bytes_per_entry(kind)) {}
 
     // `order` is the result of comparing the record's key with the previous key.
     [[gnu::always_inline]] Result<void> check(const Record& record, int order) const {

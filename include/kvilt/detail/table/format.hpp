@@ -37,7 +37,7 @@ struct TableFileOptions {
     // The target block size, from 512 bytes to 256 KiB. 0 selects 4 KiB, or 16 KiB with compression. A larger record
     // gets a block of its own.
     std::size_t block_bytes = 0;
-    const char* suffix = ""; // appended to the file name
+    const char* suffix = "";                                 // appended to the file name
     compression::Kind compression = compression::Kind::none; // for compression::Selectable
 
     static constexpr std::size_t block_bytes_min = 512;

@@ -43,7 +43,8 @@ public:
     static Result<std::shared_ptr<TableReader>> open(const TableContext& context, const TableFile& file,
                                                      std::shared_ptr<Cache> cache) {
         std::shared_ptr<TableReader> reader(new TableReader(context, file, std::move(cache)));
-        KVILT_TRY(reader->parts_.open(context, file, compression::codecs_of<Compression>(context.codecs), reader->blocks_));
+        KVILT_TRY(
+            reader->parts_.open(context, file, compression::codecs_of<Compression>(context.codecs), reader->blocks_));
         if constexpr (!Reads::mapped) reader->metadata_.reserve_index(reader->parts_, reader->blocks_);
         return reader;
     }

@@ -192,7 +192,7 @@ private:
     [[gnu::always_inline]] Result<BlockView> read_block(std::size_t number) {
         if constexpr (checked_once)
             if (use_ == reads::CacheUse::bypass && reader_->blocks_.reads_in_place())
- return reader_->blocks_.copy(reader_->parts_, number, copy_);
+                return reader_->blocks_.copy(reader_->parts_, number, copy_);
         if (use_ != reads::CacheUse::bypass) previous_pin_ = std::move(pin_);
         return reader_->blocks_.block(reader_->parts_, number, pin_, use_);
     }

@@ -582,7 +582,7 @@ private:
     LevelLimits limits_;
     Directory directory_;
     const Version* current_ = nullptr;
-    bool uses_compression_ = false; // set only by choose_compression()
+    bool uses_compression_ = false;        // set only by choose_compression()
     Files unchecked_;                      // newly written files whose blocks are not all verified yet
     std::size_t next_unchecked_block_ = 0; // the next block to verify in unchecked_.back()
     FullCompaction last_full_compaction_{};

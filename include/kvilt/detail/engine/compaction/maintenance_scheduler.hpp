@@ -503,10 +503,7 @@ private:
 
     // Called by background threads while they hold no locks.
     void report_events() {
-        if constexpr (Monitored<P>) {
-            state_.monitor.check_health(state_);
-            state_.monitor.shared().deliver();
-        }
+        if constexpr (Monitored<P>) state_.monitor.report_events(state_);
     }
 
     // The worker's main loop. Between slices, it yields to threads that are waiting for the maintainer lock.

@@ -152,18 +152,34 @@ private:
     bool stopped_ KVILT_GUARDED_BY(mutex_) = false;
 };
 
-// The per-engine part of the monitor.
+// The per-engine part of the monitor. If monitoring is optional and off, there is no Monitor, and every hook in this
+// file returns after one branch.
 template <Monitored P>
 struct MonitorOf<P> {
     using Shared = Monitor<typename P::Threads, typename P::MemTable::EventHook>;
     using Options = std::shared_ptr<Shared>;
-    static Options make(const typename P::MemTable::EventHook& hook) { return std::make_shared<Shared>(hook); }
+    static constexpr bool is_optional = detail::OptionallyMonitored<typename P::MemTable>;
+
+    static Options make(const auto& store_options) {
+        if constexpr (is_optional)
+            if (!store_options.metrics && !store_options.on_event) return nullptr;
+        return std::make_shared<Shared>(store_options.on_event);
+    }
 
     class type {
     public:
         // Must be called before any other method.
         void use(Options shared) noexcept { shared_ = std::move(shared); }
+        bool is_on() const noexcept { return !is_optional || shared_ != nullptr; }
+        // Requires is_on().
         Shared& shared() const noexcept { return *shared_; }
+
+        // Passes the queued events to the hook. The caller must hold no locks.
+        void report_events(const State<P>& state) noexcept {
+            if (!is_on()) return;
+            check_health(state);
+            shared_->deliver();
+        }
 
         void add_work(Task task, std::uint64_t us) noexcept { worked_us_[static_cast<std::size_t>(task)] += us; }
 
@@ -190,6 +206,7 @@ struct MonitorOf<P> {
         // Records the outcome of background work; `error` is null on success. Only the first of consecutive errors
         // emits an event.
         void note_background(const State<P>& state, const Error* error) noexcept {
+            if (!is_on()) return;
             if (error == nullptr) {
                 failed_.store(false);
             } else {
@@ -225,13 +242,18 @@ struct MonitorOf<P> {
 template <Monitored P>
 struct FoundIn<P> {
     struct type : TablesOf<P>::type::Found {
+        void prepare_for(const State<P>& state) noexcept { counts = state.monitor.is_on(); }
         void count_search(const auto& table, std::uint64_t hash, bool hit) noexcept {
+            if (!counts) return;
             ++searches[static_cast<std::size_t>(hit                          ? TableSearch::found
                                                 : table.prefetch_entry(hash) ? TableSearch::not_found
                                                                              : TableSearch::skipped)];
         }
-        void report_to(const State<P>& state) const { state.monitor.shared().sampler().count(searches); }
+        void report_to(const State<P>& state) const {
+            if (counts) state.monitor.shared().sampler().count(searches);
+        }
 
+        bool counts = false;
         TableSearches searches{};
     };
 };
@@ -239,11 +261,19 @@ struct FoundIn<P> {
 template <Monitored P>
 class Stall<P> {
 public:
-    Stall(const State<P>& state, StallCause cause)
-        : state_(state), cause_(cause), begin_ns_(steady_ns()), begin_us_(shared().now_us()) {}
+    Stall(const State<P>& state, StallCause cause) : state_(state), cause_(cause) {
+        if (!state.monitor.is_on()) return;
+        begin_ns_ = steady_ns();
+        begin_us_ = shared().now_us();
+    }
     Stall(const Stall&) = delete;
     Stall& operator=(const Stall&) = delete;
     ~Stall() {
+        if (state_.monitor.is_on()) record();
+    }
+
+private:
+    [[gnu::noinline]] void record() const noexcept {
         const std::uint64_t us = shared().now_us() - begin_us_;
         shared().count_wait(cause_, us);
         shared().sampler().note_wait(begin_ns_);
@@ -251,16 +281,15 @@ public:
             state_.monitor.add(state_, {.kind = EventKind::stall, .cause = cause_, .duration = from_us(us)});
     }
 
-private:
     auto& shared() const noexcept { return state_.monitor.shared(); }
 
     const State<P>& state_;
     StallCause cause_;
-    std::uint64_t begin_ns_;
-    std::uint64_t begin_us_;
+    std::uint64_t begin_ns_ = 0;
+    std::uint64_t begin_us_ = 0;
 };
 
-// A snapshot registry that also records when each snapshot and scan began.
+// A snapshot registry that also records when each snapshot and scan began, once it has been given a monitor.
 template <class Snapshots, class Monitor>
 class TimedSnapshots : public Snapshots {
 public:
@@ -269,6 +298,7 @@ public:
     void use_monitor(const Monitor& monitor) noexcept { monitor_ = &monitor; }
 
     Mark take(const auto& published) {
+        if (monitor_ == nullptr) return Snapshots::take(published);
         const detail::MutexLock lock(mutex_);
         begun_.reserve(begun_.size() + 1);
         const Mark mark = Snapshots::take(published);
@@ -276,12 +306,14 @@ public:
         return mark;
     }
     void add(const Mark& mark) {
+        if (monitor_ == nullptr) return Snapshots::add(mark);
         const detail::MutexLock lock(mutex_);
         begun_.reserve(begun_.size() + 1);
         Snapshots::add(mark);
         begun_.push_back({mark, monitor_->now_us()});
     }
     void release(const Mark& mark) noexcept {
+        if (monitor_ == nullptr) return Snapshots::release(mark);
         const detail::MutexLock lock(mutex_);
         Snapshots::release(mark);
         const auto same = [&](const Begun& one) { return one.at == Sequence{mark}; };
@@ -312,13 +344,17 @@ struct MonitoredSnapshotsOf<P, Snapshots> {
 template <Monitored P>
 class TaskTimer<P> {
 public:
-    TaskTimer(State<P>& state, Task task) : state_(state), task_(task), begin_us_(state.monitor.shared().now_us()) {}
+    TaskTimer(State<P>& state, Task task)
+        : state_(state), task_(task), begin_us_(state.monitor.is_on() ? state.monitor.shared().now_us() : 0) {}
     TaskTimer(const TaskTimer&) = delete;
     TaskTimer& operator=(const TaskTimer&) = delete;
-    ~TaskTimer() { add_work(); }
+    ~TaskTimer() {
+        if (state_.monitor.is_on()) add_work();
+    }
 
     template <class Bytes>
     void finish(Bytes bytes) {
+        if (!state_.monitor.is_on()) return;
         add_work();
         state_.monitor.finish_task(state_, task_, bytes());
     }

@@ -18,17 +18,31 @@
 namespace kvilt::cluster {
 
 // A detail::Cursor that times its steps. seek() is lazy, so its cost is attributed to the next step.
-template <class Cursor, class Monitor>
+// With `is_optional`, the monitor may be null.
+template <class Cursor, class Monitor, bool is_optional>
 class MonitoredScan : public Cursor {
 public:
-    MonitoredScan(Cursor cursor, Monitor& monitor) : Cursor(std::move(cursor)), monitor_(&monitor) {
+    MonitoredScan(Cursor cursor, Monitor* monitor) : Cursor(std::move(cursor)), monitor_(monitor) {
         static_assert(kvilt::detail::Cursor<MonitoredScan>);
     }
 
-    bool next() { return timed_step<kvilt::detail::Direction::forward>(); }
-    bool prev() { return timed_step<kvilt::detail::Direction::backward>(); }
+    bool next() { return step<kvilt::detail::Direction::forward>(); }
+    bool prev() { return step<kvilt::detail::Direction::backward>(); }
 
 private:
+    template <kvilt::detail::Direction direction>
+    [[gnu::always_inline]] bool step() {
+        if constexpr (!is_optional)
+            return timed_step<direction>();
+        else if (monitor_ == nullptr) [[likely]]
+            return kvilt::detail::step<Cursor>(*this, direction);
+        else
+            return timed_step_out_of_line<direction>();
+    }
+    template <kvilt::detail::Direction direction>
+    [[gnu::noinline]] bool timed_step_out_of_line() {
+        return timed_step<direction>();
+    }
     template <kvilt::detail::Direction direction>
     [[gnu::always_inline]] bool timed_step() {
         typename Monitor::Timer timer(monitor_->sampler(), std::exchange(call_, StoreCall::scan_step));
@@ -45,11 +59,13 @@ private:
     StoreCall call_ = StoreCall::scan;
 };
 
-// A Backend that forwards to `Local`, an engine or a router, while timing the calls and counting their errors.
+// A Backend that forwards to `Local`, an engine or a router, while timing the calls and counting their errors. If
+// monitoring is optional and off, a call costs one branch.
 template <class Local>
 class MonitoredBackend {
     using P = typename Local::Policies;
     using Monitor = typename engine::MonitorOf<P>::Shared;
+    static constexpr bool is_optional = engine::MonitorOf<P>::is_optional;
 
 public:
     using Policies = P;
@@ -57,8 +73,8 @@ public:
     using PutOptions = typename Local::PutOptions;
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
-    using ScanCursor = MonitoredScan<typename Local::ScanCursor, Monitor>;
-    using ShardCursor = MonitoredScan<engine::Scan<P>, Monitor>;
+    using ScanCursor = MonitoredScan<typename Local::ScanCursor, Monitor, is_optional>;
+    using ShardCursor = MonitoredScan<engine::Scan<P>, Monitor, is_optional>;
     using Transaction = kvilt::detail::TransactionBackend<MonitoredBackend>;
     static constexpr Capabilities provides = Local::provides | Capabilities{Capability::monitored};
 
@@ -68,14 +84,16 @@ public:
         static_assert(Backend<MonitoredBackend>);
         const std::shared_ptr<Monitor> monitor = options.monitor;
         Event event{.kind = EventKind::opened};
-        if constexpr (P::on_disk) {
-            const auto all = std::tie(where...);
-            monitor->use(std::get<sizeof...(Where) - 1>(all).clock);
-            event.directory = std::get<sizeof...(Where) - 2>(all);
-        }
-        const std::uint64_t begin_us = monitor->now_us();
+        if constexpr (P::on_disk)
+            if (monitor != nullptr) {
+                const auto all = std::tie(where...);
+                monitor->use(std::get<sizeof...(Where) - 1>(all).clock);
+                event.directory = std::get<sizeof...(Where) - 2>(all);
+            }
+        const std::uint64_t begin_us = monitor != nullptr ? monitor->now_us() : 0;
         KVILT_TRY_ASSIGN(local, Local::open(std::move(options), where...));
-        auto backend = std::make_unique<MonitoredBackend>(std::move(local), *monitor);
+        auto backend = std::make_unique<MonitoredBackend>(std::move(local), monitor.get());
+        if (monitor == nullptr) return backend;
         event.duration = from_us(monitor->now_us() - begin_us);
         std::uint64_t cut = 0;
         backend->for_each_engine([&](auto& engine) {
@@ -90,12 +108,14 @@ public:
         return backend;
     }
 
-    MonitoredBackend(std::unique_ptr<Local> local, Monitor& monitor) : local_(std::move(local)), monitor_(&monitor) {}
+    MonitoredBackend(std::unique_ptr<Local> local, Monitor* monitor) : local_(std::move(local)), monitor_(monitor) {}
     ~MonitoredBackend() { stop_events(); }
 
     // Waits until no thread is running the hook. This must precede shutdown, because workers can still trigger the hook
     // and the hook may use the store.
-    void stop_events() noexcept { monitor().stop_events(); }
+    void stop_events() noexcept {
+        if (is_on()) monitor().stop_events();
+    }
 
     // ---- timed calls
 
@@ -127,10 +147,10 @@ public:
         return timed(StoreCall::get_many, [&] { return local_->read_many(keys, at, std::forward<Use>(use)); });
     }
     ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
-        return ScanCursor(local_->cursor(std::move(range), at, keys), monitor());
+        return ScanCursor(local_->cursor(std::move(range), at, keys), monitor_);
     }
     ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const {
-        return ShardCursor(local_->shard_cursor(shard, std::move(range), at), monitor());
+        return ShardCursor(local_->shard_cursor(shard, std::move(range), at), monitor_);
     }
     Result<void> sync() {
         return timed(StoreCall::sync, [&] { return local_->sync(); });
@@ -146,11 +166,11 @@ public:
     Result<void> close() {
         Result<void> closed = local_->close();
         // Deliver the final events. If the hook calls the store, the call is rejected, because the store is closed.
-        monitor().resume_events();
+        if (is_on()) monitor().resume_events();
         return after_maintenance(std::move(closed));
     }
     Result<void> check_may_close() const {
-        if (!monitor().in_hook()) return local_->check_may_close();
+        if (!is_on() || !monitor().in_hook()) return local_->check_may_close();
         return failure(Errc::invalid_argument, "close store",
                        "a store cannot be closed from its own event hook; close it later");
     }
@@ -179,8 +199,11 @@ public:
     // Gives transactions direct access to the backend, because they are timed as a whole.
     Local& unmonitored() noexcept { return *local_; }
 
-    Metrics metrics() const {
-        Metrics metrics = monitor().metrics();
+    Result<void> read_metrics(Metrics& metrics) const {
+        if (!is_on())
+            return failure(Errc::invalid_option, "read metrics",
+                           "the store does not collect metrics: open it with {.metrics = true}, or call stats()");
+        metrics = monitor().metrics();
         for_each_engine([&](auto& engine) {
             metrics.oldest_snapshot_age =
                 from_us(std::max(to_us(metrics.oldest_snapshot_age), engine.state().snapshots.oldest_us()));
@@ -188,23 +211,24 @@ public:
         metrics.stats = stats();
         if constexpr (Provides<Local, Capability::sharded>)
             for_each_engine([&](auto& engine) { metrics.shards.push_back(engine.stats()); });
-        return metrics;
+        return {};
     }
 
     // Times its own lifetime as one call.
     class Span {
     public:
-        Span(const MonitoredBackend& backend, StoreCall call)
-            : backend_(backend), timer_(backend.monitor().sampler(), call) {}
+        Span(const MonitoredBackend& backend, StoreCall call) : backend_(backend) {
+            if (backend.is_on()) timer_.emplace(backend.monitor().sampler(), call);
+        }
         Span(const Span&) = delete;
         Span& operator=(const Span&) = delete;
         ~Span() {
-            if (timer_.finish()) backend_.report(nullptr);
+            if (timer_ && timer_->finish()) backend_.report(nullptr);
         }
 
     private:
         const MonitoredBackend& backend_;
-        typename Monitor::Timer timer_;
+        std::optional<typename Monitor::Timer> timer_{};
     };
 
     // Counts the error in `result`, if any, and returns `result` unchanged.
@@ -216,6 +240,21 @@ public:
 
     template <class Act>
     [[gnu::always_inline]] auto timed(StoreCall call, Act&& act) const -> decltype(act()) {
+        if constexpr (!is_optional)
+            return measure(call, act);
+        else if (monitor_ == nullptr) [[likely]]
+            return act();
+        else
+            return measure_out_of_line(call, act);
+    }
+
+private:
+    template <class Act>
+    [[gnu::noinline]] auto measure_out_of_line(StoreCall call, Act& act) const -> decltype(act()) {
+        return measure(call, act);
+    }
+    template <class Act>
+    [[gnu::always_inline]] auto measure(StoreCall call, Act& act) const -> decltype(act()) {
         typename Monitor::Timer timer(monitor().sampler(), call);
         auto result = act();
         const bool waited = timer.finish();
@@ -224,11 +263,11 @@ public:
         return result;
     }
 
-private:
     template <class Visit>
     void for_each_engine(Visit visit) const {
         for (std::size_t shard = 0; shard < local_->engine_count(); ++shard) visit(local_->engine_at(shard));
     }
+    bool is_on() const noexcept { return !is_optional || monitor_ != nullptr; }
     Monitor& monitor() const noexcept { return *monitor_; }
 
     Result<void> after_maintenance(Result<void> result) {
@@ -236,13 +275,14 @@ private:
         return result;
     }
     [[gnu::noinline, gnu::cold]] void report(const Error* error) const {
+        if (!is_on()) return;
         if (error != nullptr) monitor().count_error(error->code);
         for_each_engine([](auto& engine) { engine.state().monitor.check_health(engine.state()); });
         monitor().deliver();
     }
 
     std::unique_ptr<Local> local_;
-    Monitor* monitor_; // owned by the engines
+    Monitor* monitor_; // owned by the engines; null if monitoring is off
 };
 
 } // namespace kvilt::cluster

@@ -4,9 +4,10 @@
 #pragma once
 
 #include <kvilt/core/storage/frame.hpp>
+#include <kvilt/detail/engine/any_engines.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 
-#include <mutex>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -14,54 +15,11 @@
 
 namespace kvilt::engine {
 
-// A position between two commits of an engine.
-struct HistoryPosition {
-    std::uint64_t timeline = 0; // see log::Timeline
-    Sequence seen = 0;          // the last commit before this position
-    LogPosition log{};          // at or before the next frame
-};
-
-// Returns the position just after the last commit that `snapshot` sees. `end` must have been read from
-// Engine::published_log_end() before the snapshot was taken.
 template <class P>
-HistoryPosition current_position(Engine<P>& engine, LogPosition end, Sequence snapshot) {
-    return {engine.state().log->history().timeline().id, snapshot, end};
-}
-
-// Records that the engine's history has a subscriber.
-template <class Engine>
-Result<void> claim_history(Engine& engine) {
-    if (engine.state().log->history().has_unsaved_timeline()) { // the store was opened on a full disk
-        KVILT_TRY(engine.resume_if_disk_was_full());
-        KVILT_TRY(engine.state().health.check_writable());
-    }
-    return engine.state().log->claim_history();
-}
-
-// Returns the last sequence of each engine, at an instant when no cross-shard batch is partly published.
-template <class Local>
-std::vector<Sequence> last_sequences(Local& backend) {
-    std::vector<std::unique_lock<typename State<typename Local::Policies>::WriterMutex>> locks;
-    if (backend.engine_count() > 1)
-        for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
-            locks.emplace_back(backend.engine_at(shard).state().writer);
-    std::vector<Sequence> last;
-    for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
-        last.push_back(backend.engine_at(shard).last_sequence());
-    return last;
-}
-
-[[gnu::cold]] inline std::unexpected<Error> history_gap(const std::string& why) {
-    return failure(Errc::gap, "read changes", why + "; take a fresh copy with kvilt::copy_and_subscribe()");
-}
-
-// Not thread-safe. It holds no lock or epoch pin, so it never blocks the store, but it does keep its current segment
-// readable.
-template <class P>
-class CommitReader {
+class CommitReader final : public AnyCommitReader {
 public:
-    // Returns Errc::gap if the position comes from another store, or from a timeline that this store does not share.
-    static Result<CommitReader> open(Engine<P>& engine, HistoryPosition position) {
+    // See AnyHistory::read_from().
+    static Result<std::unique_ptr<AnyCommitReader>> open(Engine<P>& engine, HistoryPosition position) {
         const State<P>& state = engine.state();
         const auto& history = state.log->history();
         if (!history.contains(position.timeline, position.seen) || position.seen > state.published.load())
@@ -71,18 +29,16 @@ public:
         // start from the beginning of the segment.
         if (position.timeline != history.timeline().id) position.log.offset = 0;
         position.timeline = history.timeline().id;
-        return CommitReader(state, position);
+        std::unique_ptr<AnyCommitReader> reader(new CommitReader(state, position));
+        KVILT_TRY(reader->peek(engine.last_sequence())); // detects a gap immediately
+        return reader;
     }
 
-    const HistoryPosition& position() const noexcept { return position_; }
-    Sequence seen() const noexcept { return position_.seen; }
+    void add_timelines(std::vector<std::uint64_t>& to) const override {
+        state_->log->history().add_timelines_with(seen(), to);
+    }
 
-    // Appends the timelines that include the commits seen so far.
-    void add_timelines(std::vector<std::uint64_t>& to) const { state_->log->history().add_timelines_with(seen(), to); }
-
-    // Returns the next frame that contains commits up to `last`, or null if there are none left. The frame stays valid
-    // until advance().
-    Result<const Frame*> peek(Sequence last) {
+    Result<const Frame*> peek(Sequence last) override {
         const auto entered = state_->exclusive_use.enter();
         while (!frame_ && position_.seen < last) {
             if (part_.number == 0 || position_.log.offset >= part_.bytes().size()) {
@@ -98,15 +54,14 @@ public:
         return frame_ ? &*frame_ : nullptr;
     }
 
-    // Moves past the frame that peek() returned.
-    void advance() noexcept {
+    void advance() noexcept override {
         position_.seen = highest_;
         position_.log.offset = static_cast<std::uint32_t>(frame_->end());
         frame_.reset();
     }
 
 private:
-    CommitReader(const State<P>& state, const HistoryPosition& position) : state_(&state), position_(position) {}
+    CommitReader(const State<P>& state, const HistoryPosition& position) : state_(&state) { position_ = position; }
 
     // Moves to the next segment, once the current one has been read to its end.
     Result<void> enter_next_part() {
@@ -156,7 +111,6 @@ private:
     }
 
     const State<P>* state_;
-    HistoryPosition position_;
     typename P::Log::Part part_{};
     std::optional<Frame> frame_{}; // returned by peek(), but not yet consumed
     Sequence highest_ = 0;         // the highest sequence in frame_

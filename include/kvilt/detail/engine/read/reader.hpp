@@ -202,6 +202,7 @@ private:
     template <class Found, class Find, class Use>
     Result<bool> use_found(const SuperVersion<P>& view, Sequence at, Find find, Use&& use) const {
         Found found;
+        if constexpr (requires { found.prepare_for(state_); }) found.prepare_for(state_);
         KVILT_TRY_ASSIGN(hit, find(found));
         if constexpr (requires { found.report_to(state_); }) found.report_to(state_);
         if (hit && view.hides(found.record, at)) return false;

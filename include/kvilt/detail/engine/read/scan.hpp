@@ -124,7 +124,8 @@ private:
     }
     // Holds a value or stamp while the merge moves on. Keys need no copy, because they are held for only one step.
     static constexpr bool may_be_stable = requires(const State<P>& state) { state.tables->has_stable_values(); };
-    using Held = std::conditional_t<may_be_stable, detail::ViewOrCopy, std::conditional_t<stable_values(), Bytes, std::string>>;
+    using Held =
+        std::conditional_t<may_be_stable, detail::ViewOrCopy, std::conditional_t<stable_values(), Bytes, std::string>>;
     [[gnu::always_inline]] void hold(Held& held, Bytes bytes) {
         if constexpr (may_be_stable)
             held.assign(bytes, !state_->tables->has_stable_values());

@@ -1,0 +1,55 @@
+// Gives a Store a monitor, through its memtable policy. Include <kvilt/monitoring.hpp> rather than this file.
+// docs/decisions/0037-a-monitor-is-part-of-the-type.md
+#pragma once
+
+#include <kvilt/detail/engine/monitor/monitored_backend.hpp>
+#include <kvilt/detail/front/composed_backend.hpp>
+#include <kvilt/detail/txn/transaction_backend.hpp>
+
+#include <functional>
+#include <utility>
+
+namespace kvilt::detail {
+
+// A memtable policy that enables monitoring. It is otherwise identical to `MemTable`, including on disk.
+template <MemTablePolicy MemTable, class Hook>
+struct MonitoredMemTable : MemTable {
+    using EventHook = Hook;
+};
+template <class MemTable, class Hook>
+struct UnmonitoredMemTable<MonitoredMemTable<MemTable, Hook>> {
+    using type = MemTable;
+};
+
+// The hook type of a store that is monitored only if it is opened with a hook or with {.metrics = true}.
+struct OptionalHook : std::function<void(const Event&)> {
+    using function::function;
+    static constexpr bool is_optional = true;
+
+    OptionalHook() = default;
+    OptionalHook(function hook) : function(std::move(hook)) {} // NOLINT: meant to be implicit
+};
+
+template <engine::Monitored P, class Backend>
+struct MonitoredBackendOf<P, Backend> {
+    using type = cluster::MonitoredBackend<Backend>;
+};
+
+// Times each transaction attempt from its start to the end of its commit. Calls to the hook are deferred until the
+// attempt ends. If the hook ran during the attempt, its writes would be rejected or would block on the transaction's
+// locks.
+template <class Local>
+struct TransactionMonitor<cluster::MonitoredBackend<Local>> {
+    using Backend = cluster::MonitoredBackend<Local>;
+    using Unmonitored = Local;
+
+    explicit TransactionMonitor(Backend& backend) : backend_(backend), span_(backend, StoreCall::transaction) {}
+    static Local& unmonitored(Backend& backend) noexcept { return backend.unmonitored(); }
+    Result<bool> reported(Result<bool> committed) const { return backend_.reported(std::move(committed)); }
+
+private:
+    Backend& backend_;
+    typename Backend::Span span_;
+};
+
+} // namespace kvilt::detail

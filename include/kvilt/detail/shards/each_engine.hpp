@@ -1,0 +1,263 @@
+// Implements the classes in detail/engine/any_engines.hpp once, for an engine, a router or their monitored wrappers.
+#pragma once
+
+#include <kvilt/detail/engine/any_engines.hpp>
+#include <kvilt/detail/engine/compaction/install_run.hpp>
+#include <kvilt/detail/engine/live_files.hpp>
+#include <kvilt/detail/engine/read/commit_reader.hpp>
+#include <kvilt/detail/shards/load_marker.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace kvilt {
+struct Metrics;
+} // namespace kvilt
+
+namespace kvilt::table {
+template <class Tables, ThreadsTag Threads>
+class BulkRun; // detail/table/bulk_run.hpp, which <kvilt/table/lsm.hpp> includes
+} // namespace kvilt::table
+
+namespace kvilt::detail {
+
+// In a sharded store, blocks cross-shard batches and checkpoints while the result exists.
+template <class B>
+[[nodiscard]] auto hold_back_batches([[maybe_unused]] B& backend) {
+    if constexpr (Provides<B, Capability::sharded>)
+        return backend.hold_back_checkpoints();
+    else
+        return 0;
+}
+
+template <class B>
+class LoadOf final : public engine::AnyLoad {
+    using P = typename B::Policies;
+    using Run = table::BulkRun<typename engine::TablesOf<P>::type, typename P::Threads>;
+
+public:
+    LoadOf(B& backend, bool direct_io) : backend_(backend) {
+        for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
+            runs_.push_back(engine::begin_run<Run>(backend.engine_at(shard), direct_io));
+    }
+
+    std::size_t shards() const noexcept override { return runs_.size(); }
+    Executor& executor() const noexcept override { return *backend_.engine_at(0).disk().environment.executor; }
+
+    std::vector<Sequence> next_sequences(bool is_last) override {
+        std::vector<Sequence> sequences;
+        for (std::size_t shard = 0; shard < runs_.size(); ++shard)
+            sequences.push_back(runs_[shard]->next_sequence(published(shard), is_last));
+        return sequences;
+    }
+
+    Result<void> append(Bytes records, std::span<const Sequence> sequences) override {
+        while (!records.empty()) {
+            const auto& record = *reinterpret_cast<const LogRecord*>(records.data());
+            const std::size_t shard = backend_.shard_index(record.key());
+            KVILT_TRY(runs_[shard]->append(record, sequences[shard]));
+            records.remove_prefix(record.bytes());
+        }
+        return {};
+    }
+
+    Result<void> write(std::span<const LogRecord* const> records, std::span<const Sequence> sequences, bool in_order,
+                       bool has_duplicates) override {
+        if (has_duplicates) return Run::two_values();
+        if (runs_.size() == 1) return runs_[0]->write(records, sequences[0], in_order);
+        if constexpr (Provides<B, Capability::sharded>) {
+            std::vector<std::vector<const LogRecord*>> parts(runs_.size());
+            for (const LogRecord* record : records) parts[backend_.shard_index(record->key())].push_back(record);
+            for (std::size_t shard = 0; shard < parts.size(); ++shard)
+                KVILT_TRY(runs_[shard]->write(parts[shard], sequences[shard], in_order));
+        }
+        return {};
+    }
+
+    Result<void> require_absent(Bytes prefix) override {
+        absent_.emplace_back(prefix);
+        runs_[0]->refuse_two_values();
+        return engine::check_absent(backend_.engine_at(0), std::span<const std::string>(absent_));
+    }
+
+    Result<void> finish() override {
+        for (std::size_t shard = 0; shard < runs_.size(); ++shard) KVILT_TRY(runs_[shard]->finish(published(shard)));
+        return {};
+    }
+
+    Result<void> install(const Batch& fences) override {
+        [[maybe_unused]] const auto held = detail::hold_back_batches(backend_);
+        if constexpr (Provides<B, Capability::sharded, Capability::syncs>) {
+            // Sync explicitly, because a shard that received no entries is not flushed by the load.
+            KVILT_TRY(backend_.sync());
+            std::size_t loaded_shards = 0;
+            for (const auto& run : runs_) loaded_shards += !run->empty();
+            if (loaded_shards > 1) return install_marked(fences);
+        }
+        return install_runs(fences);
+    }
+
+private:
+    // The marker is also removed after an error, because the caller then learns of the partial load.
+    Result<void> install_marked(const Batch& fences) {
+        const cluster::LoadMarker marker(*backend_.disk().environment.files, backend_.disk().directory);
+        Result<void> done = marker.create();
+        if (done) done = install_runs(fences);
+        if (auto removed = marker.remove(); done) done = std::move(removed);
+        if (!done) done.error().subject += "; some shards may hold their part of the load: repeat it";
+        return done;
+    }
+
+    Result<void> install_runs(const Batch& fences) {
+        for (std::size_t shard = 0; shard < runs_.size(); ++shard)
+            for (bool installed = runs_[shard]->empty(); !installed;) {
+                KVILT_TRY(runs_[shard]->finish(published(shard)));
+                KVILT_TRY(fences.check_fences());
+                KVILT_TRY_ASSIGN(done,
+                                 engine::RunInstaller(backend_.engine_at(shard), *runs_[shard], absent_).install());
+                installed = done;
+            }
+        return {};
+    }
+
+    Sequence published(std::size_t shard) const { return backend_.engine_at(shard).last_sequence(); }
+
+    B& backend_;
+    std::vector<std::unique_ptr<Run>> runs_{}; // one for each shard
+    std::vector<std::string> absent_{};
+};
+
+template <class B>
+class HistoryOf final : public engine::AnyHistory {
+    using P = typename B::Policies;
+
+public:
+    explicit HistoryOf(B& backend) noexcept : backend_(backend) {}
+
+    std::size_t shards() const noexcept override { return backend_.engine_count(); }
+    std::size_t shard_index(Bytes key) const override { return backend_.shard_index(key); }
+    Clock& clock() const noexcept override { return *backend_.engine_at(0).disk().environment.clock; }
+
+    bool is_on() const noexcept override {
+        for (std::size_t shard = 0; shard < shards(); ++shard)
+            if (!log_of(shard).history().is_on()) return false;
+        return true;
+    }
+
+    Result<void> claim() override {
+        for (std::size_t shard = 0; shard < shards(); ++shard) {
+            if (log_of(shard).history().has_unsaved_timeline()) { // the store was opened on a full disk
+                KVILT_TRY(backend_.engine_at(shard).resume_if_disk_was_full());
+                KVILT_TRY(backend_.engine_at(shard).check_writable());
+            }
+            KVILT_TRY(log_of(shard).claim_history());
+        }
+        return {};
+    }
+
+    // Works on a full disk too, because it only deletes files.
+    Result<void> discard() override {
+        if (backend_.opened_read_only()) return backend_.engine_at(0).check_writable();
+        for (std::size_t shard = 0; shard < shards(); ++shard) KVILT_TRY(log_of(shard).discard_history());
+        return {};
+    }
+
+    std::vector<Sequence> last_sequences() const override {
+        std::vector<Sequence> last;
+        if constexpr (Provides<B, Capability::sharded>) {
+            std::vector<std::unique_lock<typename engine::State<P>::WriterMutex>> locks;
+            for (std::size_t shard = 0; shard < shards(); ++shard)
+                locks.emplace_back(backend_.engine_at(shard).state().writer);
+            for (std::size_t shard = 0; shard < shards(); ++shard)
+                last.push_back(backend_.engine_at(shard).last_sequence());
+        } else {
+            last.push_back(backend_.engine_at(0).last_sequence());
+        }
+        return last;
+    }
+
+    std::vector<LogPosition> log_ends() const override {
+        std::vector<LogPosition> ends(shards());
+        for (std::size_t shard = 0; shard < shards(); ++shard)
+            ends[shard] = backend_.engine_at(shard).published_log_end();
+        return ends;
+    }
+
+    std::vector<engine::HistoryPosition> positions(std::span<const LogPosition> ends,
+                                                   const void* snapshot) const override {
+        const auto& marks = *static_cast<const typename B::ReadPoint*>(snapshot);
+        std::vector<engine::HistoryPosition> all(shards());
+        for (std::size_t shard = 0; shard < shards(); ++shard) {
+            all[shard] = {.timeline = log_of(shard).history().timeline().id, .log = ends[shard]};
+            if constexpr (Provides<B, Capability::sharded>)
+                all[shard].seen = marks[shard];
+            else
+                all[shard].seen = marks;
+        }
+        return all;
+    }
+
+    Result<std::unique_ptr<engine::AnyCommitReader>> read_from(std::size_t shard,
+                                                               engine::HistoryPosition position) override {
+        return engine::CommitReader<P>::open(backend_.engine_at(shard), position);
+    }
+
+private:
+    typename P::Log& log_of(std::size_t shard) const noexcept { return *backend_.engine_at(shard).state().log; }
+
+    B& backend_;
+};
+
+// The maintenance interface of a concrete backend, which must provide the feature that is called. See AnyOwner.
+template <class B>
+class EachEngine {
+    using P = typename B::Policies;
+
+public:
+    // A custom table policy has no bulk runs.
+    static constexpr bool can_load = requires { typename engine::TablesOf<P>::type::Directory; };
+    static constexpr bool has_history = P::keeps_history;
+
+    explicit EachEngine(B& backend) noexcept : backend_(backend) {}
+
+    Result<void> describe_files(engine::StoreFiles& files) const {
+        if constexpr (!P::durable) // without a WAL, only flushed data is on disk
+            if (!backend_.opened_read_only()) KVILT_TRY(backend_.flush());
+        std::vector<engine::Engine<P>*> engines;
+        for (std::size_t shard = 0; shard < backend_.engine_count(); ++shard) {
+            engines.push_back(&backend_.engine_at(shard));
+            files.engines.push_back(&engines.back()->disk());
+        }
+        if constexpr (Provides<B, Capability::sharded>) files.root = &backend_.disk();
+        files.pin = [&backend = backend_, root = files.root, engines] {
+            [[maybe_unused]] const auto held = detail::hold_back_batches(backend);
+            return engine::PinnedStore{root != nullptr ? root->manifest->state() : engine::ManifestState(),
+                                       engine::pin_live_files(engines)};
+        };
+        return {};
+    }
+
+    Result<void> begin_load(bool direct_io, std::unique_ptr<engine::AnyLoad>& load) const {
+        for (std::size_t shard = 0; shard < backend_.engine_count(); ++shard) {
+            KVILT_TRY(backend_.engine_at(shard).resume_if_disk_was_full());
+            KVILT_TRY(backend_.engine_at(shard).check_writable());
+        }
+        load.reset(new LoadOf<B>(backend_, direct_io));
+        return {};
+    }
+
+    Result<void> open_history(std::unique_ptr<engine::AnyHistory>& history) const {
+        history.reset(new HistoryOf<B>(backend_));
+        return {};
+    }
+
+    Result<void> read_metrics(Metrics& metrics) const { return backend_.read_metrics(metrics); }
+
+private:
+    B& backend_;
+};
+
+} // namespace kvilt::detail
