@@ -10,7 +10,6 @@
 #include <algorithm>
 #include <array>
 #include <bit>
-#include <cmath>
 #include <cstddef>
 #include <cstdint>
 
@@ -62,7 +61,9 @@ struct Histogram {
     std::chrono::nanoseconds percentile(double share) const noexcept {
         if (detail::is_nan(share)) share = 1;
         const std::uint64_t all = count();
-        const auto rank = static_cast<std::uint64_t>(std::ceil(std::clamp(share, 0.0, 1.0) * static_cast<double>(all)));
+        // <cmath> would slow down the build of every program that includes <kvilt/database.hpp>.
+        const auto rank =
+            static_cast<std::uint64_t>(__builtin_ceil(std::clamp(share, 0.0, 1.0) * static_cast<double>(all)));
         std::uint64_t seen = 0;
         for (std::size_t bucket = 0; bucket < buckets.size(); ++bucket) {
             seen += buckets[bucket];

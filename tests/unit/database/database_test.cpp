@@ -1,5 +1,7 @@
 // Tests the behaviour that type erasure could lose in Database and BasicDatabase. The conformance suite covers the
 // operations on raw keys.
+#include <kvilt/backup.hpp>
+#include <kvilt/bulk_load.hpp>
 #include <kvilt/changes.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>
@@ -186,6 +188,70 @@ TEST_SUITE("database") {
         CHECK(open_default(*after, {.read_only = true}).put("b", "2").error() == Errc::read_only);
     }
 
+    TEST_CASE("the plain LSM store opens a database unless its feed is on") {
+        MemoryWorld world;
+        const auto open_plain = [&] { return test_stores::SharedTree::open("db", {}, world.environment()); };
+        open_plain().value().put("a", "1").value();
+        open_default(world, {.metrics = true}).flush().value();
+        CHECK(open_plain().value().get("a").value() == "1");
+        open_default(world, {.change_feed = true}).close().value();
+        CHECK(error_of(open_plain()) == Errc::incompatible);
+        Database db = open_default(world);
+        discard_history(db).value();
+        db.close().value();
+        CHECK(open_plain().value().get("a").value() == "1");
+        CHECK(error_of(test_stores::SharedTree::open("db", {.table = {.compression = compression::Kind::none}},
+                                                     world.environment())) == Errc::invalid_option);
+    }
+
+    TEST_CASE("a DefaultStore with more options has the features of a Database") {
+        MemoryWorld world;
+        auto options = default_store_options({.change_feed = true, .metrics = true});
+        options.table.file_bytes_max = 4_KiB;
+        CHECK(describe<DefaultStore>(options).contains("table.compression = unset\ntable.codecs = set\n"));
+        Database db = DefaultStore::open("db", options, world.environment()).value();
+        auto feed = subscribe(db).value();
+        for (const char* key : {"a", "b"}) db.put(key, std::string(8_KiB, 'v')).value();
+        db.flush().value();
+        CHECK(metrics_of(db).stats.tables == 2);
+        CHECK(feed.next().value()->begin()->key == "a");
+    }
+
+    TEST_CASE("a wrapped sharded store has backups, loads and a feed") {
+        MemoryWorld world;
+        Database db = open_shards(world);
+        auto feed = subscribe(db).value();
+        Batch batch;
+        for (const char* key : {"a", "b", "c", "d", "e", "f"}) batch.put(key, "1");
+        db.apply(batch).value();
+        CHECK(feed.next().value()->records().count() == 6);
+        const auto orders = Orders::open(db, "orders").value();
+        BulkLoad indexed(db);
+        indexed.in(orders).put({"ann", 1, "open"});
+        CHECK(error_of(indexed.commit()) == Errc::incompatible);
+        BulkLoad load(db);
+        for (int n = 0; n < 100; ++n) load.put(std::to_string(n), n);
+        load.commit().value();
+        Backups backups("backups", world.environment());
+        backups.add(db).value();
+        backups.restore("restored").value();
+        Database restored = Shards::open("restored", {.partition = {.nodes = 3}}, world.environment()).value();
+        CHECK(compare(db, restored).value().count == 0);
+        CHECK(restored.get<int>("77").value() == 77);
+    }
+
+    TEST_CASE("a wrapped store that lacks a feature says so") {
+        MemoryWorld world;
+        Database db = test_stores::SharedExpiringLog::open("db", {}, world.environment()).value();
+        BulkLoad load(db);
+        load.put("a", "1");
+        CHECK(error_of(load.commit()) == Errc::invalid_argument);
+        CHECK(error_of(subscribe(db)) == Errc::invalid_argument);
+        CHECK(error_of(discard_history(db)) == Errc::invalid_argument);
+        CHECK(thrown_by([&] { (void)metrics_of(db); }) == Errc::invalid_argument);
+        CHECK(Backups("backups", world.environment()).add(db));
+    }
+
     TEST_CASE("maintenance calls are forwarded to the store") {
         MemoryWorld world;
         Database db = open_default(world);
@@ -338,6 +404,7 @@ TEST_SUITE("database") {
         db->flush().value();
         REQUIRE(closed);
         CHECK(closed->error() == Errc::invalid_argument);
+        CHECK(metrics_of(*db)[Task::flush].count() == 1);
         CHECK(db->close());
     }
 

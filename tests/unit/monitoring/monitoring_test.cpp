@@ -13,6 +13,7 @@
 #include "../../stores.hpp"
 #include <algorithm>
 #include <atomic>
+#include <cmath>
 #include <cstdlib>
 #include <functional>
 #include <map>

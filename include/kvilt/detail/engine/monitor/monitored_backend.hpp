@@ -123,9 +123,12 @@ public:
     [[gnu::always_inline]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
           const Fences&... fences) {
-        const StoreCall unconditional = value ? StoreCall::put : StoreCall::erase;
-        return timed(std::same_as<Condition, Always> ? unconditional : StoreCall::compare_and_set,
-                     [&] { return local_->write(key, value, condition, options, fences...); });
+        if constexpr (!is_optional)
+            return timed_write(key, value, condition, options, fences...);
+        else if (monitor_ == nullptr) [[likely]]
+            return local_->write(key, value, condition, options, fences...);
+        else
+            return write_out_of_line(key, value, condition, options, fences...);
     }
     template <class Condition>
     Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
@@ -140,7 +143,12 @@ public:
     }
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
-        return timed(StoreCall::get, [&] { return local_->read(key, at, std::forward<Use>(use)); });
+        if constexpr (!is_optional)
+            return timed(StoreCall::get, [&] { return local_->read(key, at, std::forward<Use>(use)); });
+        else if (monitor_ == nullptr) [[likely]]
+            return local_->read(key, at, std::forward<Use>(use));
+        else
+            return read_out_of_line<Use>(key, at, std::forward<Use>(use));
     }
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
@@ -240,27 +248,33 @@ public:
 
     template <class Act>
     [[gnu::always_inline]] auto timed(StoreCall call, Act&& act) const -> decltype(act()) {
-        if constexpr (!is_optional)
-            return measure(call, act);
-        else if (monitor_ == nullptr) [[likely]]
-            return act();
-        else
-            return measure_out_of_line(call, act);
-    }
-
-private:
-    template <class Act>
-    [[gnu::noinline]] auto measure_out_of_line(StoreCall call, Act& act) const -> decltype(act()) {
-        return measure(call, act);
-    }
-    template <class Act>
-    [[gnu::always_inline]] auto measure(StoreCall call, Act& act) const -> decltype(act()) {
+        if (!is_on()) return act();
         typename Monitor::Timer timer(monitor().sampler(), call);
         auto result = act();
         const bool waited = timer.finish();
         if (waited || !result) [[unlikely]]
             report(result ? nullptr : &result.error());
         return result;
+    }
+
+private:
+    template <class Condition, class... Rest>
+    [[gnu::always_inline]] auto timed_write(Bytes key, std::optional<Bytes> value, const Condition& condition,
+                                            const Rest&... rest) {
+        const StoreCall unconditional = value ? StoreCall::put : StoreCall::erase;
+        return timed(std::same_as<Condition, Always> ? unconditional : StoreCall::compare_and_set,
+                     [&] { return local_->write(key, value, condition, rest...); });
+    }
+
+    // With an optional monitor, write() and read() leave the timing to these functions, which take their arguments by
+    // value. If a closure referred to the arguments, they would have to be in memory even while the monitor is off.
+    template <class... Rest>
+    [[gnu::noinline]] auto write_out_of_line(Bytes key, std::optional<Bytes> value, const Rest&... rest) {
+        return timed_write(key, value, rest...);
+    }
+    template <class Use>
+    [[gnu::noinline]] Result<bool> read_out_of_line(Bytes key, ReadAt<ReadPoint> at, Use use) const {
+        return timed(StoreCall::get, [&] { return local_->read(key, at, std::forward<Use>(use)); });
     }
 
     template <class Visit>
