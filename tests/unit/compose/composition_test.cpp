@@ -142,7 +142,9 @@ struct Tuned : conflict::Overwrite {
         std::chrono::minutes idle = 90min;
         std::vector<std::string> keys{"a\xff\"", ""};
         const int* shared = nullptr;
-        std::optional<int> opaque{};
+        std::optional<int> absent{};
+        std::optional<int> present = 4;
+        std::pair<int, int> opaque{};
     };
     static Result<void> validate(const Options&) { return {}; }
 };
@@ -169,6 +171,8 @@ conflict.offset = -3
 conflict.idle = 90min
 conflict.keys = ["a\xff\x22", ""]
 conflict.shared = null
+conflict.absent = unset
+conflict.present = 4
 conflict.opaque = ?
 memory_bytes_max = 3 GiB
 read_only = false

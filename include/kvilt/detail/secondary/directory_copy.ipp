@@ -259,6 +259,11 @@ KVILT_DECL Result<void> DirectoryCopy::finish(std::map<std::string, CapturedFile
         KVILT_TRY(copy_if_damaged(segment));
         if (segment.copy != nullptr) add(segment.name, {.copy = std::move(segment.copy)});
     }
+    KVILT_TRY_ASSIGN(has_feed, log::detail::has_history(*files_, path_)); // a backup of the copy records this
+    if (has_feed) {
+        KVILT_TRY_ASSIGN(timelines, read_file("HISTORY"));
+        if (!timelines.empty()) add("HISTORY", capture(timelines));
+    }
     // The writer overwrites CLOCK in place, so one read could see both of its copies half written.
     for (bool stable = false; !stable;) {
         KVILT_TRY_ASSIGN(again, read_file("CLOCK"));
