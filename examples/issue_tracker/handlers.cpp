@@ -14,6 +14,21 @@ void reply(Response& response, const std::optional<Issue>& issue, int status = 2
     if (issue) response.set_content(json_of(*issue), "application/json");
 }
 
+// Sends one server-sent event per commit. The first event, and one in each idle second, may hold only a position.
+void stream_changes(Tracker& tracker, const Request& request, Response& response) {
+    const auto next = tracker.follow(request.get_header_value("Last-Event-ID"));
+    response.set_chunked_content_provider("text/event-stream", [next](std::size_t sent, httplib::DataSink& sink) {
+        try {
+            const auto [updates, position] = next(sent == 0 ? 0 : 1000);
+            const std::string data = updates.empty() ? "" : "data: " + json_of(updates) + "\n";
+            const std::string event = "id: " + position + "\n" + data + "\n";
+            return sink.write(event.data(), event.size());
+        } catch (const std::exception&) {
+            return false; // the client gets the error when it reconnects
+        }
+    });
+}
+
 } // namespace
 
 void add_handlers(httplib::Server& server, Tracker& tracker) {
@@ -40,4 +55,12 @@ void add_handlers(httplib::Server& server, Tracker& tracker) {
     server.Get("/verify", [&](const Request&, Response& response) {
         response.set_content(std::to_string(tracker.verify()), "application/json");
     });
+    server.Post("/backups", [&](const Request&, Response& response) {
+        response.set_content(std::to_string(tracker.back_up()), "application/json");
+    });
+    server.Get("/metrics", [&](const Request&, Response& response) {
+        response.set_content(tracker.metrics(), "text/plain; version=0.0.4");
+    });
+    server.Get("/changes",
+               [&](const Request& request, Response& response) { stream_changes(tracker, request, response); });
 }

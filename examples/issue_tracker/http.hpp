@@ -13,3 +13,4 @@ void add_handlers(httplib::Server& server, Tracker& tracker);
 Edit parse_edit(const std::string& body);
 std::string json_of(const Issue& issue);
 std::string json_of(const Page& page);
+std::string json_of(const std::vector<Update>& updates);

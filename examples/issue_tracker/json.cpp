@@ -19,3 +19,10 @@ Edit parse_edit(const std::string& body) try {
 
 std::string json_of(const Issue& issue) { return nlohmann::json(issue).dump(); }
 std::string json_of(const Page& page) { return nlohmann::json(page).dump(); }
+
+std::string json_of(const std::vector<Update>& updates) {
+    auto json = nlohmann::json::array();
+    for (const auto& [id, issue] : updates)
+        json.push_back({{"id", id}, {"issue", issue ? nlohmann::json(*issue) : nlohmann::json()}});
+    return json.dump();
+}

@@ -11,6 +11,8 @@ void report_error(const httplib::Request&, httplib::Response& response, const st
     std::rethrow_exception(thrown);
 } catch (const kvilt::Exception& error) {
     response.status = error.error() == kvilt::Errc::invalid_argument ? 400 : 500;
+    if (error.error() == kvilt::Errc::locked) response.status = 409; // another backup is running
+    if (error.error() == kvilt::Errc::gap) response.status = 410;    // the client must list the issues again
     response.set_content(error.what(), "text/plain");
 } catch (const std::exception& error) {
     response.status = dynamic_cast<const std::logic_error*>(&error) != nullptr ? 400 : 500;
@@ -20,12 +22,12 @@ void report_error(const httplib::Request&, httplib::Response& response, const st
 } // namespace
 
 int main(int count, char** words) try {
-    if (count != 3) throw std::invalid_argument("usage: issue_tracker DIRECTORY PORT (0 picks a free port)");
-    Tracker tracker(words[1]);
+    if (count != 4) throw std::invalid_argument("usage: issue_tracker DIRECTORY BACKUPS PORT (0 picks a free port)");
+    Tracker tracker(words[1], words[2]);
     httplib::Server server;
     server.set_exception_handler(report_error).set_payload_max_length(1 << 20);
     add_handlers(server, tracker);
-    int port = std::stoi(words[2]);
+    int port = std::stoi(words[3]);
     if (port == 0)
         port = server.bind_to_any_port("127.0.0.1");
     else if (!server.bind_to_port("127.0.0.1", port))

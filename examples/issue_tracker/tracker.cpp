@@ -1,7 +1,10 @@
 // Stores the issues in a kvilt table.
 #include "tracker.hpp"
 
+#include <kvilt/backup.hpp>
+#include <kvilt/changes.hpp>
 #include <kvilt/database.hpp>
+#include <kvilt/monitoring.hpp>
 #include <kvilt/table.hpp>
 
 #include <cctype>
@@ -48,15 +51,37 @@ void apply_edit(const Edit& edit, Issue& issue) {
     if (edit.open) issue.open = *edit.open;
 }
 
+constexpr std::string_view hex_digits = "0123456789abcdef";
+
+std::string to_hex(const std::string& bytes) {
+    std::string text;
+    for (const char c : bytes) text += {hex_digits[c >> 4 & 15], hex_digits[c & 15]};
+    return text;
+}
+
+std::string from_hex(const std::string& text) {
+    if (text.size() % 2 != 0 || text.find_first_not_of(hex_digits) != text.npos)
+        throw std::invalid_argument("the position is not hexadecimal");
+    std::string bytes;
+    for (std::size_t at = 0; at < text.size(); at += 2)
+        bytes += static_cast<char>(std::stoi(text.substr(at, 2), nullptr, 16));
+    return bytes;
+}
+
+kvilt::Database open_database(const std::string& directory) {
+    return kvilt::Database::open(directory, {.sync_every_write = true, .change_feed = true, .metrics = true}).value();
+}
+
 } // namespace
 
 struct Tracker::Tables {
     kvilt::Database db;
+    std::string backups;
     Issues issues = Issues::open(db, "issues", kvilt::migration<1>(split_labels)).value();
 };
 
-Tracker::Tracker(const std::string& directory)
-    : tables_(new Tables{kvilt::Database::open(directory, {.sync_every_write = true}).value()}) {}
+Tracker::Tracker(const std::string& directory, const std::string& backups)
+    : tables_(new Tables{open_database(directory), backups}) {}
 
 Tracker::~Tracker() = default;
 
@@ -93,3 +118,24 @@ Page Tracker::list(const Search& search) const {
 }
 
 std::uint64_t Tracker::verify() const { return tables_->issues.verify().value(); }
+
+std::uint64_t Tracker::back_up() {
+    kvilt::Backups backups(tables_->backups);
+    const std::uint64_t number = backups.add(tables_->db).value().number;
+    backups.keep_last(10).value();
+    return number;
+}
+
+std::string Tracker::metrics() const { return kvilt::metrics_of(tables_->db).prometheus(); }
+
+std::function<Updates(int)> Tracker::follow(const std::string& position) {
+    auto subscribed = kvilt::subscribe(tables_->db, from_hex(position)).value();
+    const auto feed = std::make_shared<decltype(subscribed)>(std::move(subscribed));
+    return [this, feed](int wait_ms) {
+        std::vector<Update> updates;
+        const auto add = [&](auto key, const std::optional<Issue>& issue) { updates.push_back({get<0>(key), issue}); };
+        if (const auto commit = feed->next(std::chrono::milliseconds(wait_ms)).value())
+            tables_->issues.visit_changes(*commit, add).value();
+        return Updates{std::move(updates), to_hex(feed->position())};
+    };
+}

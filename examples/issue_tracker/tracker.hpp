@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -36,10 +37,21 @@ struct Page {
     std::uint64_t total = 0; // on all pages
 };
 
+// The new state of an issue, which is empty if the issue was deleted.
+struct Update {
+    std::uint64_t id = 0;
+    std::optional<Issue> issue{};
+};
+
+struct Updates {
+    std::vector<Update> updates{};
+    std::string position{}; // in hexadecimal; pass it to follow() to resume after these updates
+};
+
 // Thread-safe. Errors are thrown as kvilt::Exception, and an empty optional means that there is no such issue.
 class Tracker {
 public:
-    explicit Tracker(const std::string& directory);
+    Tracker(const std::string& directory, const std::string& backups);
     ~Tracker();
 
     Issue create(const Edit& edit);
@@ -49,6 +61,13 @@ public:
     std::optional<Issue> remove(std::uint64_t id);
     Page list(const Search& search) const;
     std::uint64_t verify() const;
+
+    // Adds a backup while requests continue, and returns its number.
+    std::uint64_t back_up();
+    std::string metrics() const;
+    // Each call of the result returns the updates of the next commit after `position`, or after now if that is empty.
+    // It waits for up to `wait_ms`.
+    std::function<Updates(int wait_ms)> follow(const std::string& position);
 
 private:
     struct Tables;

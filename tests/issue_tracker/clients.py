@@ -1,6 +1,7 @@
-"""Tests examples/issue_tracker over loopback: its migration, bad requests, concurrent clients and kill -9.
+"""Tests examples/issue_tracker over loopback: its migration, bad requests, concurrent clients, kill -9, backups,
+metrics and the stream of changes.
 
-clients.py <the issue tracker> <its first release>
+clients.py <the issue tracker> <its first release> <a program that restores a backup>
 
 KVILT_KILLS sets the number of kills (default 3).
 """
@@ -26,7 +27,8 @@ def need(holds, what):
 
 class Server:
     def __init__(self, program, directory):
-        self.process = subprocess.Popen([program, directory, "0"], stdout=subprocess.PIPE, text=True)
+        command = [program, directory, directory + ".backups", "0"]
+        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         line = self.process.stdout.readline()
         need(line.startswith("listening"), "the server did not start")
         self.port = int(line.rsplit(":", 1)[1])
@@ -55,6 +57,12 @@ class Server:
         status, answer = self.call(method, path, body)
         need(status < 300, f"{method} {path}: {status} {answer}")
         return answer
+
+    def get(self, path, headers=()):
+        """Returns the response before its body has been read."""
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=300)
+        connection.request("GET", path, headers=dict(headers))
+        return connection.getresponse()
 
     def list(self, query="", limit=7):
         issues, after = [], ""
@@ -98,6 +106,65 @@ def check_bad_requests(server):
         need(server.call(method, path, body)[0] == status, f"{method} {path} must fail with {status}")
 
 
+class Mirror:
+    """A copy of the issues that follows /changes over all runs of the server."""
+
+    def __init__(self, server):
+        self.position = ""
+        self.issues = {issue["id"]: issue for issue in server.list()}
+        with server.get("/changes") as stream:
+            self.read_event(stream)
+
+    def read_event(self, stream):
+        fields = dict(line.split(": ", 1) for line in iter(lambda: stream.readline().decode().rstrip("\n"), ""))
+        need("id" in fields, "the stream of changes has ended")
+        self.position = fields["id"]
+        for update in json.loads(fields.get("data", "[]")):
+            if update["issue"] is None:
+                del self.issues[update["id"]]
+            else:
+                self.issues[update["id"]] = update["issue"]
+
+    def check(self, server):
+        """Catches up with the past, then with a write that is made while the stream is open."""
+        with server.get("/changes", {"Last-Event-ID": self.position}) as stream:
+            need(stream.status == 200, f"resuming the changes fails with {stream.status}")
+            last = server.ok("POST", "/issues", {"title": "Marker"})["id"]
+            while last not in self.issues:
+                self.read_event(stream)
+        need(self.issues == {issue["id"]: issue for issue in server.list(limit=50)}, "the changes rebuild the table")
+
+
+def check_bad_positions(server, position):
+    other_timeline = position[:2] + "0" * 16 + position[18:]
+    for bad, status in [("xyz", 400), ("00", 400), (other_timeline, 410)]:
+        with server.get("/changes", {"Last-Event-ID": bad}) as response:
+            need(response.status == status, f"the position {bad} must fail with {status}")
+
+
+def check_metrics(server):
+    def gets():
+        with server.get("/metrics") as response:
+            samples = dict(line.rsplit(" ", 1) for line in response.read().decode().splitlines() if line[0] != "#")
+        need(samples["kvilt_writable"] == "1", "the metrics say that the store is writable")
+        return float(samples['kvilt_call_duration_seconds_count{call="get"}'])
+
+    before = gets()
+    for _ in range(200):  # the counts are sampled, and lag behind on each of the server's threads
+        server.ok("GET", "/issues/3")
+    need(gets() > before, "the metrics count reads")
+
+
+def check_backup(program, restore, directory, number, acknowledged):
+    """Restores a backup that was made under load."""
+    restored = f"{directory}.restored{number}"
+    subprocess.run([restore, directory + ".backups", restored], check=True)
+    with Server(program, restored) as server:
+        stored = {issue["id"]: issue for issue in server.list(limit=50)}
+        need(server.ok("GET", "/verify") == len(stored), "the indexes of a backup match its rows")
+        need(all(stored.get(id) == issue for id, issue in acknowledged.items()), "a backup lacks an earlier write")
+
+
 class Acknowledged:
     """Everything that the server has confirmed, over all of its runs."""
 
@@ -129,6 +196,7 @@ def run_client(server, seen, number, enough):
 
 
 def kill_under_load(server, seen):
+    """Makes a backup just before the kill. Returns its number and the issues that it must have."""
     enough = threading.Semaphore(0)
     server.killed = False
     with ThreadPoolExecutor(CLIENTS) as pool:
@@ -136,11 +204,14 @@ def kill_under_load(server, seen):
             clients = [pool.submit(run_client, server, seen, number, enough) for number in range(CLIENTS)]
             for _ in clients:
                 enough.acquire()
+            acknowledged = dict(seen.issues)
+            number = server.ok("POST", "/backups")
         finally:
             server.killed = True
             server.process.kill()
     for client in clients:
         client.result()
+    return number, acknowledged
 
 
 def check_recovered(server, seen, kills):
@@ -157,9 +228,9 @@ def check_recovered(server, seen, kills):
 
 
 def main():
-    program, first_release = sys.argv[1:]
+    program, first_release, restore = sys.argv[1:]
     sources = (Path(__file__).parents[2] / "examples/issue_tracker").glob("*.[ch]pp")
-    need(sum(len(source.read_text().splitlines()) for source in sources) <= 300, "the example exceeds 300 lines")
+    need(sum(len(source.read_text().splitlines()) for source in sources) <= 400, "the example exceeds 400 lines")
     kills = int(os.environ.get("KVILT_KILLS", 3))
     seen = Acknowledged()
     with tempfile.TemporaryDirectory() as place:
@@ -170,11 +241,17 @@ def main():
             check_bad_requests(server)
             server.ok("DELETE", "/issues/41")
             seen.ids += [3, 7, 40, 41]
+            check_metrics(server)
+            mirror = Mirror(server)
+            check_bad_positions(server, mirror.position)
         for done in range(kills + 1):
             with Server(program, directory) as server:
                 check_recovered(server, seen, done)
+                mirror.check(server)
                 if done < kills:
-                    kill_under_load(server, seen)
+                    number, acknowledged = kill_under_load(server, seen)
+                    need(number == done + 1, "backups are numbered consecutively")
+                    check_backup(program, restore, directory, number, acknowledged)
     print(f"{len(seen.ids)} ids and {len(seen.votes)} votes survived {kills} kills")
 
 
