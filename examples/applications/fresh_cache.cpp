@@ -14,9 +14,6 @@
 
 using namespace std::chrono_literals;
 
-using Shop = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::WithHistory<kvilt::log::Mapped>,
-                          kvilt::table::Lsm<>>;
-
 // Sends and receives strings between two processes.
 class Connection {
 public:
@@ -56,7 +53,7 @@ bool send(Connection& cache, const kvilt::Commit& commit) {
 
 // The process that owns the store. It records sales and streams the changes to the cache.
 [[noreturn]] void run_shop(Connection cache) {
-    auto shop = Shop::open("shop").value();
+    auto shop = kvilt::Database::open("shop", {.change_feed = true}).value();
     std::thread sales([&shop] {
         for (int n = 0;; ++n) {
             kvilt::Batch sale;
@@ -152,7 +149,7 @@ int main() {
     }
 
     // The shop was killed before it had sent all of its commits, so the cache catches up from its last position.
-    auto shop = Shop::open("shop").value();
+    auto shop = kvilt::Database::open("shop").value(); // the feed stays on
     auto feed = kvilt::subscribe(shop, cache.position()).value();
     while (const auto commit = feed.next().value())
         for (const kvilt::Change& change : *commit) cache.apply(change);

@@ -7,8 +7,6 @@
 #include <filesystem>
 #include <thread>
 
-using Office = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
-
 enum class State : std::uint8_t { waiting, running, done };
 
 struct Job {
@@ -20,11 +18,11 @@ struct Job {
 };
 
 using Jobs = kvilt::Table<Job, kvilt::PrimaryKey<&Job::id>, kvilt::Index<&Job::state, &Job::due>,
-                          kvilt::UniqueIndex<&Job::request>, Office>;
+                          kvilt::UniqueIndex<&Job::request>>;
 
 class Queue {
 public:
-    explicit Queue(Office& office) : jobs_(Jobs::open(office, "jobs").value()) {}
+    explicit Queue(kvilt::Database& office) : jobs_(Jobs::open(office, "jobs").value()) {}
 
     // Returns false if a job for this request already exists.
     bool add(const Job& job) {
@@ -68,7 +66,7 @@ private:
 constexpr std::uint64_t jobs = 300;
 
 void work() {
-    auto office = Office::open("office").value();
+    auto office = kvilt::Database::open("office").value();
     Queue queue(office);
     for (std::uint64_t id = 0; id < jobs; ++id)
         queue.add({.id = id, .request = "request " + std::to_string(id), .due = static_cast<std::int64_t>(id % 7)});
@@ -96,7 +94,7 @@ int main() {
     std::filesystem::remove_all("office");
     run_until_killed(work);
 
-    auto office = Office::open("office").value();
+    auto office = kvilt::Database::open("office").value();
     Queue queue(office);
     expect(queue.count(State::done) == jobs - 1 && queue.count(State::waiting) == 0,
            "all but one of the jobs are done");

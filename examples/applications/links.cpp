@@ -7,8 +7,6 @@
 #include <iostream>
 #include <thread>
 
-using Shop = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
-
 struct Link {
     std::string url;
     std::string owner;
@@ -17,7 +15,7 @@ struct Link {
 
 class Shortener {
 public:
-    explicit Shortener(Shop& shop)
+    explicit Shortener(kvilt::Database& shop)
         : shop_(shop), links_(kvilt::Map<std::string, Link>::open(shop, "links").value()),
           messages_(kvilt::Map<std::string, std::string>::open(shop, "messages").value()) {}
 
@@ -53,13 +51,13 @@ public:
     }
 
 private:
-    Shop& shop_;
-    kvilt::Map<std::string, Link, Shop> links_;
-    kvilt::Map<std::string, std::string, Shop> messages_;
+    kvilt::Database& shop_;
+    kvilt::Map<std::string, Link> links_;
+    kvilt::Map<std::string, std::string> messages_;
 };
 
 void serve() {
-    auto shop = Shop::open("shop").value();
+    auto shop = kvilt::Database::open("shop").value();
     Shortener shortener(shop);
     shortener.add("docs", {"https://example.org/docs", "ann"});
     shortener.add("k3x", {"https://example.org/a/long/path", "bob"});
@@ -79,7 +77,7 @@ int main() {
     std::filesystem::remove_all("shop");
     run_until_killed(serve);
 
-    auto shop = Shop::open("shop").value();
+    auto shop = kvilt::Database::open("shop").value();
     Shortener shortener(shop);
     shortener.send_messages();
     shortener.print_beginning_with("d");

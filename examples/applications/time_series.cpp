@@ -1,6 +1,6 @@
 // A time-series store. Several threads record sensor readings, the process is killed, and the restarted process runs
-// range queries. Each query reads only the shard that holds its sensor. Old readings are dropped with a range delete,
-// and a TTL marks a sensor as inactive after ten minutes of silence.
+// range queries. Old readings are dropped with a range delete, and a TTL marks a sensor as inactive after ten minutes
+// of silence.
 #include <kvilt/kvilt.hpp>
 
 #include "../run_until_killed.hpp"
@@ -10,9 +10,6 @@
 
 using namespace std::chrono_literals;
 
-using Archive = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>,
-                             kvilt::partition::HashMod, kvilt::replication::None, kvilt::conflict::Expiring>;
-
 struct Reading {
     std::string sensor;
     std::int64_t second = 0;
@@ -20,14 +17,14 @@ struct Reading {
 };
 
 // The primary key keeps each sensor's rows together, sorted by time.
-using Readings = kvilt::Table<Reading, kvilt::PrimaryKey<&Reading::sensor, &Reading::second>, Archive>;
+using Readings = kvilt::Table<Reading, kvilt::PrimaryKey<&Reading::sensor, &Reading::second>>;
 
 constexpr std::int64_t minute = 60;
 constexpr std::int64_t day = 24 * 60 * minute;
 
 class Weather {
 public:
-    explicit Weather(Archive& archive)
+    explicit Weather(kvilt::Database& archive)
         : readings_(Readings::open(archive, "readings").value()),
           active_(kvilt::Map<std::string, std::int64_t>::open(archive, "active").value()) {}
 
@@ -65,11 +62,11 @@ public:
 
 private:
     Readings readings_;
-    kvilt::Map<std::string, std::int64_t, Archive> active_; // the time of each active sensor's latest reading
+    kvilt::Map<std::string, std::int64_t> active_; // the time of each active sensor's latest reading
 };
 
 void measure() {
-    auto archive = Archive::open("weather").value();
+    auto archive = kvilt::Database::open("weather").value();
     Weather weather(archive);
     std::vector<std::thread> sensors;
     for (const char* sensor : {"attic", "cellar", "garden"})
@@ -84,7 +81,7 @@ int main() {
     std::filesystem::remove_all("weather");
     run_until_killed(measure);
 
-    auto archive = Archive::open("weather").value();
+    auto archive = kvilt::Database::open("weather").value();
     Weather weather(archive);
     expect(weather.latest("garden")->second == 2 * day - minute, "the readings survived the crash");
     expect(weather.is_active("garden") && !weather.is_active("roof"), "only sensors that reported are active");

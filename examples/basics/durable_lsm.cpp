@@ -1,18 +1,14 @@
-// A durable, ordered store: an LSM tree with a write-ahead log (WAL). Shows batches, scans, snapshots, options, backups
-// and statistics.
+// A Database, which is an LSM tree with a write-ahead log (WAL). Shows batches, scans, snapshots, options, backups and
+// statistics.
 #include <kvilt/backup.hpp>
+#include <kvilt/database.hpp>
 #include <kvilt/destroy.hpp>
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
 
 #include "../expect.hpp"
 #include <filesystem>
 #include <iostream>
 
 using namespace kvilt;
-
-using Ledger = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
 
 // Formats the entries of a scan as "account/1=1200 account/2=77 ".
 std::string text_of(auto pairs) {
@@ -21,7 +17,7 @@ std::string text_of(auto pairs) {
     return text;
 }
 
-void scan_and_snapshot(Result<Ledger>& ledger) {
+void scan_and_snapshot(Result<Database>& ledger) {
     expect(text_of(ledger->scan(prefix("account/"))) == "account/1=1100 account/2=177 ",
            "a scan returns keys in order");
     expect(text_of(ledger->scan(between("account/1", "account/2")).reverse()) == "account/2=177 account/1=1100 ",
@@ -45,7 +41,7 @@ int main() {
     std::filesystem::remove_all("ledger"); // left over from an earlier run
     for (const char* copy : {"ledger-copy", "ledger-backups", "ledger-restored"}) std::filesystem::remove_all(copy);
 
-    auto ledger = Ledger::open("ledger");
+    auto ledger = Database::open("ledger");
     if (!ledger) return std::puts(ledger.error().message().c_str()), EXIT_FAILURE;
 
     ledger->put("account/1", "1200").value();               // survives a process crash
@@ -75,23 +71,22 @@ int main() {
     expect(ledger->verify().value() > 0, "all checksums on disk are valid");
     ledger->close().value();
 
-    const Ledger::Options options{
-        .memtable = {.bytes_max = 16_MiB}, .log = {.sync = Sync::every_write}, .memory_bytes_max = 256_MiB};
-    ledger = Ledger::open("ledger", options);
+    const DatabaseOptions options{.sync_every_write = true, .memtable_bytes_max = 16_MiB, .memory_bytes_max = 256_MiB};
+    ledger = Database::open("ledger", options);
     expect(text_of(ledger->scan(all())) == "account/1=1100 account/3=5 journal/1=100 from 1 to 2 ",
            "the reopened store has the same contents");
     std::cout << ledger->stats(); // one line per statistic; .prometheus() formats them for Prometheus
 
-    const auto copy = Ledger::open("ledger-copy", {.read_only = true});
+    const auto copy = Database::open("ledger-copy", {.read_only = true});
     expect(text_of(copy->scan(all())) == "account/1=1100 journal/1=100 from 1 to 2 ",
            "a checkpoint is an independent store");
 
     backups.verify().value();                   // reads every file; the error names any that are damaged
     backups.restore("ledger-restored").value(); // the newest backup; pass a number to restore an older one
-    expect(text_of(Ledger::open("ledger-restored")->scan(all())) == text_of(copy->scan(all())),
+    expect(text_of(Database::open("ledger-restored")->scan(all())) == text_of(copy->scan(all())),
            "the restored backup matches the checkpoint");
 
     ledger->close().value();
     kvilt::destroy("ledger").value();
-    expect(Ledger::open("ledger", {.error_if_exists = true}).has_value(), "a destroyed store can be created anew");
+    expect(Database::open("ledger", {.error_if_exists = true}).has_value(), "a destroyed store can be created anew");
 }

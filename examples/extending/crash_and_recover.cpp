@@ -1,19 +1,20 @@
 // Tests crash recovery on a simulated file system: process crashes, power loss and corrupted files. The store under
 // test has the same type as the one you ship.
-#include <kvilt/log/mapped.hpp>
-#include <kvilt/store.hpp>
-#include <kvilt/table/lsm.hpp>
+#include <kvilt/database.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include "../expect.hpp"
 
 using namespace kvilt;
 
-using Ledger = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+Database open_ledger(MemoryWorld& world) {
+    const Environment environment = world.environment();
+    return Database::open("ledger", {.environment = &environment}).value();
+}
 
 // Reopens the store in `world` and counts its consecutively numbered entries. Returns -1 if the numbers have a gap.
 int entries_in(MemoryWorld& world) {
-    const Ledger ledger = Ledger::open("ledger", {}, world.environment()).value();
+    const Database ledger = open_ledger(world);
     int count = 0;
     for (auto [key, value] : ledger.scan(all()))
         if (key != std::to_string(1000 + ++count)) return -1;
@@ -22,12 +23,12 @@ int entries_in(MemoryWorld& world) {
 
 void lose_power() {
     MemoryWorld world;
-    Ledger ledger = Ledger::open("ledger", {}, world.environment()).value();
+    Database ledger = open_ledger(world);
     ledger.put("a", "1", {.sync = true}).value();
     ledger.put("b", "2").value();
 
     const auto after = world.crash(CrashChoice::nothing_unsynced());
-    const Ledger recovered = Ledger::open("ledger", {}, after->environment()).value();
+    const Database recovered = open_ledger(*after);
     expect(recovered.get("a").value() == "1", "a synced write survives power loss");
     expect(!recovered.get("b").value(), "an unsynced write may be lost");
 }
@@ -36,7 +37,7 @@ int main() {
     lose_power();
 
     MemoryWorld world;
-    Ledger ledger = Ledger::open("ledger", {}, world.environment()).value();
+    Database ledger = open_ledger(world);
     for (int n = 1; n <= 100; ++n) {
         const bool sync = n == 50;
         ledger.put(std::to_string(1000 + n), "entry", {.sync = sync}).value();
@@ -74,8 +75,8 @@ int main() {
     const auto names = world.files().list("ledger").value();
     for (const std::string& name : names)
         if (name.starts_with("table-")) world.flip("ledger/" + name, 100, 1).value();
-    const auto damaged = Ledger::open("ledger", {}, world.environment());
-    expect(damaged && damaged->verify().error() == Errc::corruption, "verify() finds a flipped bit");
-    expect(damaged->get("1001").error() == Errc::corruption,
+    const Database damaged = open_ledger(world);
+    expect(damaged.verify().error() == Errc::corruption, "verify() finds a flipped bit");
+    expect(damaged.get("1001").error() == Errc::corruption,
            "a read reports the corruption instead of returning a wrong value");
 }

@@ -5,8 +5,6 @@
 #include "../expect.hpp"
 #include <filesystem>
 
-using Atlas = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
-
 struct Town {
     std::string name;
     std::uint64_t people = 0;
@@ -21,7 +19,7 @@ std::vector<Town> count_people() {
 
 int main() {
     std::filesystem::remove_all("atlas");
-    auto atlas = Atlas::open("atlas").value();
+    auto atlas = kvilt::Database::open("atlas").value();
     const auto people = kvilt::Map<std::string, std::uint64_t>::open(atlas, "people").value();
 
     kvilt::BulkLoad census(atlas);

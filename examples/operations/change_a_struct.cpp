@@ -6,8 +6,6 @@
 #include <filesystem>
 #include <map>
 
-using Shop = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
-
 namespace first {
 
 struct Link {
@@ -15,7 +13,7 @@ struct Link {
     std::int32_t hits = 0;
 };
 
-void run(Shop& shop) {
+void run(kvilt::Database& shop) {
     auto links = kvilt::Map<std::string, Link>::open(shop, "links").value();
     links.put("docs", {"https://example.org/docs", 12}).value();
 }
@@ -30,7 +28,7 @@ struct Link {
     std::int32_t hits = 0;
 };
 
-void run(Shop& shop) {
+void run(kvilt::Database& shop) {
     auto links = kvilt::Map<std::string, Link>::open(shop, "links").value();
     const std::optional<Link> docs = links.get("docs").value();
     expect(docs->owner == "nobody" && docs->hits == 12, "an old link is read with the new field's default");
@@ -40,7 +38,7 @@ void run(Shop& shop) {
 } // namespace second
 
 // Rolls back to the first version after the second version has written data.
-void roll_back(Shop& shop) {
+void roll_back(kvilt::Database& shop) {
     auto links = kvilt::Map<std::string, first::Link>::open(shop, "links").value();
     links.put("news", {"https://example.org/today"}).value(); // preserves `owner`, which first::Link lacks
 }
@@ -55,7 +53,7 @@ struct Link {
 
 const auto rename_url = kvilt::migration<1>(kvilt::renamed("url", "target"));
 
-void run(Shop& shop) {
+void run(kvilt::Database& shop) {
     expect(!kvilt::Map<std::string, Link>::open(shop, "links"), "the rename is refused without its migration");
     auto links = kvilt::Map<std::string, Link>::open(shop, "links", rename_url).value();
     for (const auto& [name, link] : links.scan())
@@ -76,7 +74,7 @@ const auto drop_scheme = kvilt::migration<2>([](Link link) {
     return link;
 });
 
-void run(Shop& shop) {
+void run(kvilt::Database& shop) {
     auto links = kvilt::Map<std::string, Link>::open(shop, "links", rename_url, drop_scheme).value();
     expect(links.get("docs").value()->target == "example.org/docs", "each migration is applied exactly once");
 }
@@ -88,7 +86,7 @@ struct Json {
     std::variant<std::monostate, bool, double, std::string, std::vector<Json>, std::map<std::string, Json>> value;
 };
 
-void store_documents(Shop& shop) {
+void store_documents(kvilt::Database& shop) {
     auto pages = kvilt::Map<std::string, Json>::open(shop, "pages").value();
     const std::map<std::string, Json> tea{{"name", {"tea"}}, {"prices", {std::vector<Json>{{2.5}, {3.0}}}}};
     pages.put("tea", {tea}).value();
@@ -97,7 +95,7 @@ void store_documents(Shop& shop) {
 
 int main() {
     std::filesystem::remove_all("shop");
-    auto shop = Shop::open("shop").value();
+    auto shop = kvilt::Database::open("shop").value();
     first::run(shop);
     second::run(shop);
     roll_back(shop);

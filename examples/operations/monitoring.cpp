@@ -10,7 +10,6 @@
 #include <chrono>
 #include <filesystem>
 #include <fstream>
-#include <functional>
 #include <iomanip>
 #include <iostream>
 #include <thread>
@@ -19,13 +18,9 @@ using namespace kvilt;
 using namespace std::chrono_literals;
 using Time = std::chrono::steady_clock;
 
-// A store that records the latency of its operations and reports events to a callback.
-using Orders =
-    Monitored<Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>, std::function<void(const Event&)>>;
-
 const std::string order(200, 'o');
 
-void import_orders(Orders& orders, int count, bool in_bulk) {
+void import_orders(Database& orders, int count, bool in_bulk) {
     const auto key = [](int n) { return "import/" + std::to_string(mix(static_cast<std::uint64_t>(n))); };
     if (in_bulk) {
         BulkLoad load(orders);
@@ -55,7 +50,7 @@ int main(int count, char** arguments) {
     const auto ms = [&] { return (Time::now() - begin) / 1ms; };
 
     const auto on_event = [&](const Event& event) { std::cout << "# " << ms() << " ms: " << event << std::endl; };
-    auto orders = Orders::open("orders", {.memory_bytes_max = 48_MiB, .on_event = on_event}).value();
+    auto orders = Database::open("orders", {.memory_bytes_max = 48_MiB, .metrics = true, .on_event = on_event}).value();
     std::cout << "#    ms    puts  p50 us  p99 us  max us    memtables_full compaction_behind          log_file ms\n";
 
     std::thread importer([&] {

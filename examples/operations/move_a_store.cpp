@@ -11,14 +11,13 @@
 using namespace std::chrono_literals;
 using kvilt::assemble, kvilt::memtable::Art, kvilt::threads::Many;
 
-using OldShop = assemble<Art<Many>, kvilt::log::WithHistory<kvilt::log::Mapped>, kvilt::table::Lsm<>>;
 using NewShop = assemble<Art<Many>, kvilt::log::Mapped, kvilt::table::Lsm<>,
                          kvilt::partition::ScatterGather<kvilt::partition::HashMod>>;
 
 int main() {
     std::filesystem::remove_all("old shop");
     std::filesystem::remove_all("new shop");
-    auto old_shop = OldShop::open("old shop").value();
+    auto old_shop = kvilt::Database::open("old shop", {.change_feed = true}).value();
     auto new_shop = NewShop::open("new shop").value(); // eight shards; a remote store would also work
 
     std::atomic<bool> open = true;
