@@ -124,8 +124,6 @@ TEST_CASE_TEMPLATE("a merge returns all records in order in both directions", So
         CAPTURE(first + round);
         const Sources sources(random, random() % 10);
         auto merge = sources.template merge<Source>();
-        if (round % 2 == 1) merge.expect_keys_between(Sources::key(random) + "a", std::string(20, 'a'));
-        if (round % 4 == 2) merge.expect_keys_between(std::string(16, '\0'), std::string(20, '\0'));
         std::size_t count = 0;
         for (merge.seek_first(); merge.valid(); merge.next()) {
             REQUIRE(count < sources.all.size());

@@ -52,16 +52,6 @@ public:
     Merge(Merge&&) noexcept = default; // not copyable: winner_ points into sources_
     Merge& operator=(Merge&&) noexcept = default;
 
-    // Announces that the caller wants only keys from `low` to `high`. The players then skip the prefix that those two
-    // share. The keys of a map or table have a common prefix of more than 16 bytes, so every match would otherwise be a
-    // tie. The order of all keys stays the same. Must be followed by a seek.
-    void expect_keys_between(Bytes low, Bytes high) noexcept {
-        const std::size_t bytes_max = std::min({low.size(), high.size(), sizeof prefix_});
-        std::size_t bytes = 0;
-        while (bytes < bytes_max && low[bytes] == high[bytes]) ++bytes;
-        prefix_bytes_ = bytes < 16 ? 0 : low.copy(prefix_, bytes);
-    }
-
     // If the sources support a three-phase seek (see table/concept.hpp), each phase runs on all sources before the next
     // one starts, so that their cache misses overlap.
     void seek(Bytes key) {
@@ -117,13 +107,6 @@ private:
     }
     [[gnu::always_inline]] Player player(std::size_t at, Bytes key) const noexcept {
         const std::uint64_t inverted = forwards_ ? 0 : highest;
-        if (prefix_bytes_ != 0) {
-            if (const int order = key.substr(0, prefix_bytes_).compare({prefix_, prefix_bytes_}); order != 0) {
-                const std::uint64_t bound = (order < 0 ? 0 : highest) ^ inverted;
-                return {bound, bound, at};
-            }
-            key.remove_prefix(prefix_bytes_);
-        }
         const std::uint64_t second = key.size() > 8 ? coding::head({key.data() + 8, key.size() - 8}) : 0;
         return {coding::head(key) ^ inverted, second ^ inverted, at};
     }
@@ -220,8 +203,6 @@ private:
     bool forwards_ = true;
     bool valid_ = false;
     Result<void> status_{};
-    std::size_t prefix_bytes_ = 0;
-    char prefix_[48]{};
 };
 
 } // namespace kvilt::detail

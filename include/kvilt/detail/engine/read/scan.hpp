@@ -242,9 +242,7 @@ private:
             for (std::size_t run = 0; run < view_->tables->runs(); ++run)
                 if (view_->tables->bounds(run).sequence_lowest <= at_) // skip runs that are newer than the snapshot
                     sources.emplace_back(*state_->tables, *view_->tables, run);
-        const bool merges = sources.size() > 1;
         merge_ = detail::Merge<Source>(std::move(sources));
-        if (merges && range_.to) merge_.expect_keys_between(range_.from, *range_.to);
         opened_ = true;
     }
 
