@@ -103,12 +103,16 @@ public:
     KVILT_DECL void request_blocks(const FileParts& parts, std::size_t first, std::size_t count) const noexcept;
 
     // Starts reading the filter's page for `hash` if the file is cold. A large filter competes with the data for
-    // memory.
+    // memory, but a small one stays there, and asking the kernel about it would only cost time.
     void request_filter(const FileParts& parts, std::uint64_t hash) const noexcept {
         if (!pages_.is_cold()) return;
+        const unsigned useless = useless_filter_requests_.load(std::memory_order_relaxed);
+        if (useless >= 2 * read_ahead_one_in && hash % read_ahead_one_in != 0) return;
         // All filter types map the high half of the hash linearly onto their 64-byte lines.
         const std::uint64_t line = (hash >> 32) * (parts.footer.filter_bytes / filter_alignment) >> 32;
-        mapping_->advise(Mapping::Advice::will_need, parts.footer.filter_offset() + line * filter_alignment, 1);
+        const bool missed =
+            mapping_->advise(Mapping::Advice::will_need, parts.footer.filter_offset() + line * filter_alignment, 1);
+        useless_filter_requests_.store(missed ? 0 : useless + 1, std::memory_order_relaxed);
     }
 
     // Asks the kernel to read the blocks [first, last) ahead of a cursor. Such a request costs as much as tens of
@@ -202,6 +206,7 @@ private:
     const Clock* clock_ = nullptr;
     // The number of consecutive read_ahead() calls that were useless or skipped. Concurrent calls may lose an update.
     mutable std::atomic<unsigned> useless_read_aheads_{0};
+    mutable std::atomic<unsigned> useless_filter_requests_{0}; // likewise, for request_filter()
 };
 
 } // namespace kvilt::table_file
