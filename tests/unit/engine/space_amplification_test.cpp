@@ -74,15 +74,15 @@ TEST_CASE("overwrites beyond the space goal are merged at once and fewer only af
     CHECK(world.run_pending() == 0); // the worker has stopped ticking
 }
 
-TEST_CASE("a merge for space waits for other compactions unless the goal is exceeded fourfold") {
+TEST_CASE("a merge for space takes the place of other compactions once the goal is exceeded") {
     for (const bool urgent : {false, true}) {
         SpaceFixture fixture;
         const std::uint64_t compactions = fixture.store.stats().compactions;
         for (int flush = 0; flush < 4; ++flush)
-            fixture.flush_every(urgent ? 3 : 10, flush); // level 0 is over its limit
+            fixture.flush_every(urgent ? 10 : 25, flush); // level 0 is over its limit
         fixture.world.run_pending();
-        CHECK(fixture.store.stats().runs == 1);
-        CHECK(fixture.store.stats().compactions - compactions == (urgent ? 1 : 2));
+        CHECK(fixture.store.stats().runs == (urgent ? 1 : 2));
+        CHECK(fixture.store.stats().compactions - compactions == 1);
     }
 }
 
@@ -99,7 +99,7 @@ TEST_CASE("under a memory budget writers leave the deletion of WAL segments to t
     CHECK(removed_by_puts == 0);
 }
 
-TEST_CASE("writers are throttled only while the space goal is exceeded fourfold") {
+TEST_CASE("writers are throttled only while the space goal is exceeded") {
     SpaceFixture fixture;
     bool urgent = false;
     SUBCASE("below that limit") {}
@@ -109,7 +109,7 @@ TEST_CASE("writers are throttled only while the space goal is exceeded fourfold"
         fixture.store.put("large", std::string(512_KiB, 'v')).value();
         return fixture.world.clock().monotonic_time() - before;
     };
-    for (int flush = 0; flush < (urgent ? 3 : 1); ++flush) fixture.flush_every(2);
+    for (int flush = 0; flush < 4; ++flush) fixture.flush_every(urgent ? 10 : 25, flush);
     std::chrono::microseconds delay{};
     bool first = true;
     fixture.world.on_call([&](const Call& call) {

@@ -41,10 +41,9 @@ struct BoundTask {
 // (threads::Many). A slice advances the flush of the oldest frozen memtable if there is one, and otherwise advances a
 // compaction picked by Tables::plan(). An idle worker verifies new blocks and starts read-triggered compactions.
 //
-// Merging all runs to meet the space amplification goal is expensive, so it normally uses only time that the worker has
-// to spare. Once the goal is exceeded `space_score_urgent` times, that merge takes priority over other compactions, and
-// writers are throttled. Once writes have paused, the worker applies a tighter goal. The merge also takes priority
-// whenever overwritten records take more of the disk than is free.
+// Once the space amplification goal is exceeded, merging all runs takes priority over other compactions, and writers
+// are throttled. Once writes have paused, the worker applies a tighter goal. The merge also takes priority whenever
+// overwritten records take more of the disk than is free.
 //
 // 1. Every slice holds the maintainer lock, which is taken before the writer lock. At most one flush and one compaction
 //    are in progress, and the worker yields the lock to waiting threads between slices.
@@ -244,7 +243,6 @@ public:
 private:
     static constexpr std::size_t quantum_bytes = 64 << 10;
     static constexpr std::uint64_t sleep_us_max = 20'000;
-    static constexpr double space_score_urgent = 4;
     static constexpr Duration idle_after = 1s; // without writes
     static constexpr std::size_t worker_slice_bytes = 1 << 20;
     static constexpr std::size_t check_slice_bytes = 256 << 10; // takes about 0.1 ms
@@ -315,7 +313,7 @@ private:
     }
 
     // Delays a writer whose commit of `bytes` has completed a quantum. The delay for space grows quadratically: it is
-    // 0.4 ms per quantum at 20 % over space_score_urgent, and 2.5 ms at 50 %.
+    // 0.4 ms per quantum at 20 % over the goal, and 2.5 ms at 50 %.
     void throttle(std::size_t bytes) KVILT_EXCLUDES(writer_lock) {
         constexpr std::uint64_t debt_free = 8;
         constexpr std::uint64_t sleep_us_min = 4'000; // batch short delays, since each wakeup is costly and may be late
@@ -409,7 +407,7 @@ private:
                 const detail::MutexLock writing(state_.writer);
                 if (writer_.may_freeze()) KVILT_TRY(writer_.freeze());
             }
-            const double excess = std::clamp(maintainer_.space_score(false) / space_score_urgent - 1, 0.0, 2.0);
+            const double excess = std::clamp(maintainer_.space_score(false) - 1, 0.0, 2.0);
             space_excess_percent_.store(static_cast<std::size_t>(100 * excess), std::memory_order_relaxed);
             if (maintainer_.flush_due()) {
                 KVILT_TRY_ASSIGN(flushed, maintainer_.flush_slice(bytes));
@@ -424,8 +422,7 @@ private:
             if constexpr (P::durable) // a compaction must not take the space from a write that is making its last try
                 if (state_.space.state() == SpaceState::exhausted) return false;
             if (excess > 0 || maintainer_.garbage_crowds_disk()) KVILT_TRY(maintainer_.compact_for_space(false));
-            KVILT_TRY_ASSIGN(worked, maintainer_.compact_slice(bytes));
-            return worked || !has_worker ? worked : maintainer_.compact_for_space(false);
+            return maintainer_.compact_slice(bytes);
         } else if constexpr (P::durable) {
             if (P::erases_ranges && state_.range_tombstones() != nullptr && !stopping_.load()) {
                 const detail::MutexLock writing(state_.writer);
@@ -601,7 +598,7 @@ private:
     std::unique_ptr<Worker> timer_{}; // with Sync::interval
     Count owed_bytes_{0};
     Count owed_us_{0};
-    Count space_excess_percent_{0}; // how far space_score_urgent was exceeded at the last slice
+    Count space_excess_percent_{0}; // how far the space goal was exceeded at the last slice
     bool ticking_ KVILT_GUARDED_BY(maintainer_lock) = false;
     Sequence last_written_ KVILT_GUARDED_BY(maintainer_lock) = 0;
     // When the worker first saw last_written_.
