@@ -8,8 +8,10 @@
 #include <doctest/doctest.h>
 
 #include "../seed.hpp"
+#include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 
 using namespace kvilt;
 
@@ -24,8 +26,8 @@ struct SameKey {
     static bool append_row_key(std::string& row, Bytes entry, Bytes) { return row.append(entry), true; }
 };
 
-using Plain = collections::IndexCursor<Engine, SnapshotGuard<Engine>, SameKey, true>;
-using ReadAhead = collections::ReadAheadIndexCursor<Engine, SnapshotGuard<Engine>, SameKey, true>;
+using Entries = decltype(std::declval<const Engine&>().cursor(Range{}, {}, KeySpace::all));
+using IndexCursor = collections::IndexCursor<Engine, SnapshotGuard<Engine>, Entries, SameKey>;
 
 void put_or_erase(Store<>& store, Bytes key, std::optional<Bytes> value) {
     (value ? store.put(key, *value) : store.erase(key)).value();
@@ -48,12 +50,13 @@ TEST_CASE("the cursor of a map satisfies the laws") {
     CHECK(laws::check_cursor(open, write_row, {.seed = seed(), .cursors = 10}) == "");
 }
 
-TEST_CASE_TEMPLATE("an index cursor satisfies the laws and fails permanently at a dangling entry", Cursor, Plain,
-                   ReadAhead) {
+TEST_CASE("an index cursor satisfies the laws and fails permanently at a dangling entry") {
     Store<> store;
     const auto open = [&](const Range& range) {
         const Engine& engine = detail::BackendAccess::backend(store);
-        return Cursor(engine, SnapshotGuard<Engine>(engine), rows, {}, {range.from, range.to.value_or(rows)});
+        return IndexCursor(engine, SnapshotGuard<Engine>(engine), rows, SIZE_MAX, [&](auto at) {
+            return engine.cursor({range.from, range.to.value_or(rows)}, at, KeySpace::all);
+        });
     };
     const auto write_row = [&](Bytes key, std::optional<Bytes> value) {
         put_or_erase(store, key, value ? std::optional<Bytes>("entry") : std::nullopt);
@@ -63,7 +66,7 @@ TEST_CASE_TEMPLATE("an index cursor satisfies the laws and fails permanently at 
 
     write_row("a1", "row");
     store.put("a2", "dangling").value();
-    Cursor cursor = open({"a1", "a3"});
+    IndexCursor cursor = open({"a1", "a3"});
     CHECK(!cursor.prev());
     cursor.seek("a1");
     CHECK(!cursor.next());

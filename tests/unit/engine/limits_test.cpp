@@ -27,7 +27,9 @@ TEST_CASE("a small container shrinks the default sizes of an LSM store but not t
     CHECK(fitted({}, 2_GiB) == std::pair(64_MiB, 64_MiB));
     CHECK(fitted({}, 192_MiB) == std::pair(8_MiB, 24_MiB));
     CHECK(fitted(engine::options_per_shard<P>({}, 4), 192_MiB) == std::pair(2_MiB, 6_MiB));
-    CHECK(fitted({.memtable = {.bytes_max = 32_MiB}}, 192_MiB) == std::pair(32_MiB, 24_MiB));
+    engine::EngineOptions<P> chosen;
+    chosen.memtable.bytes_max = 32_MiB;
+    CHECK(fitted(chosen, 192_MiB) == std::pair(32_MiB, 24_MiB));
     CHECK(fitted({}, 1).first >= 64_KiB);
 }
 
