@@ -86,6 +86,37 @@ TEST_CASE("a merge for space takes the place of other compactions once the goal 
     }
 }
 
+// https://github.com/facebook/rocksdb/issues/5913
+TEST_CASE("a merge within level 0 does not hide the records of a flush that was in progress") {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    auto store = SpaceFixture::Tree::open("store", {}, world.environment()).value();
+    const auto put_all = [&](int step, const std::string& value) {
+        for (int number = 0; number <= 1'000; number += step) store.put(SpaceFixture::key(number), value).value();
+    };
+    put_all(1, std::string(10'000, 'v'));
+    store.flush().value();
+    put_all(1'000, "");
+    store.compact().value();
+    for (int run = 0; run < 4; ++run) {
+        put_all(500, "old");
+        store.flush().value();
+    }
+    put_all(500, "new");
+    auto& engine = detail::BackendAccess::backend(store);
+    {
+        const detail::MutexLock maintaining(engine.state().maintainer);
+        detail::UniqueLock writing(engine.state().writer);
+        engine.writer().freeze().value();
+        writing.unlock();
+        REQUIRE(!engine.maintenance().maintainer().flush_slice(1).value());
+        while (engine.maintenance().maintainer().compact_slice(1_MiB).value()) {
+        }
+    }
+    store.flush().value();
+    CHECK(store.stats().runs > 1);
+    CHECK(store.get(SpaceFixture::key(500)).value() == "new");
+}
+
 TEST_CASE("under a memory budget writers leave the deletion of WAL segments to the worker") {
     MemoryWorld world;
     auto store = SpaceFixture::Tree::open("store", {.memory_bytes_max = 4_MiB}, world.environment()).value();

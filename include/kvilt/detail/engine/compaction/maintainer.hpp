@@ -92,6 +92,9 @@ public:
     Result<bool> compact_slice(std::size_t bytes, bool everything = false) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
         if (!job_) {
+            // Runs of level 0 are ordered by the time at which their job was planned. The output of a merge within that
+            // level must therefore not be planned during a flush, whose records are newer.
+            if (flush_) KVILT_TRY(flush_oldest());
             KVILT_TRY(drop_erased_files());
             job_ = state_.tables->plan(current(), state_.snapshots.list(), everything, erased_ranges_.droppable());
             if (job_ && merges_without_room_ != 0 && !everything) fit_job_to_disk();
@@ -281,7 +284,7 @@ public:
         const bool read_mostly = (written - written_before_) * 8 <= reads - reads_before_;
         reads_before_ = reads;
         written_before_ = written;
-        if (job_ || !read_mostly) return false;
+        if (job_ || flush_ || !read_mostly) return false; // see compact_slice()
         job_ = state_.tables->plan_for_reads(current(), state_.snapshots.list(), reads - reads_at_last_change_,
                                              erased_ranges_.droppable());
         if (!job_) return false;
