@@ -239,6 +239,36 @@ TEST_CASE("handles that were opened before an interrupted upgrade could be clean
     CHECK(unmoved > 0);
 }
 
+namespace numbered {
+struct Before {
+    int number = 0;
+};
+struct After {
+    int city = 0;
+};
+struct City {
+    int id = 0;
+};
+} // namespace numbered
+
+TEST_CASE("a failed upgrade uses up no ids") {
+    using namespace numbered;
+    using Cities = Table<City, PrimaryKey<&City::id>, AutoIncrement>;
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    auto db = Database::open("store", {.environment = &environment}).value();
+    for (int n = 0; n < 3; ++n) Map<int, Before>::open(db, "people").value().put(n, {n}).value();
+    for (const bool fails : {true, false}) {
+        const auto add_city = migration<1>([&](const Before& before, Transaction<>& t) -> Result<After> {
+            if (fails && before.number == 2) return failure(Errc::invalid_argument, "test");
+            return After{t.in(Cities::declare("cities")).insert({}).value()};
+        });
+        CHECK(upgrade(db, Map<int, After>::declare("people", add_city), Cities::declare("cities")).has_value() !=
+              fails);
+    }
+    CHECK(Cities::open(db, "cities").value().query().first().value()->id == 1);
+}
+
 TEST_CASE("a failed migration names the collection and the row") {
     MemoryWorld world;
     auto db = open_in<Database>(world);

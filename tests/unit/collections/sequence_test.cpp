@@ -189,8 +189,11 @@ TEST_CASE("a transaction can mix assigned and chosen ids in either order") {
         own.put({20}).value();
         CHECK(own.insert({}).value() == 21);
     });
-    run(false, [](auto& own) { own.put({127}).value(); });
-    CHECK(tickets.insert({}).value() == 22);
+    run(false, [](auto& own) {
+        own.put({127}).value();
+        own.put({126}).value();
+    });
+    for (int id = 22; id < 60; ++id) run(true, [&](auto& own) { CHECK(own.insert({}).value() == id); });
 }
 
 TEST_CASE("ids that were reserved in advance leave no gap and are never used twice") {

@@ -33,6 +33,7 @@ namespace kvilt::collections {
 //      more ids than it needs, and every insert() of the process uses those up first.
 //   5. A transaction raises the marks either inside or outside, but never both, because it would conflict with itself.
 //      Its first need decides. A put() of a row with a larger id chooses the inside, so that it can be rolled back.
+//      So does an upgrade.
 //
 // An object serves one attempt at a write, and must outlive the RowCommit's commit().
 template <class Backend>
@@ -61,6 +62,8 @@ public:
                     return false;
                 }
                 backend_.sequence_mode() = Mode::inside;
+            } else if (!detail::actual_capabilities(backend_).has(Capability::remote)) {
+                KVILT_TRY(outside().covers(id)); // only to give up the id if it is reserved
             }
         }
         KVILT_TRY_ASSIGN(is_covered, covers(id));
@@ -122,7 +125,8 @@ public:
     Result<bool> covers(Bytes id) {
         KVILT_TRY(read_mark());
         if (!mark_ || id > *mark_) return false;
-        current_.reserved_ids().skip(CatalogueCopy::id_number(id));
+        if constexpr (!InTransaction<Backend>) // a transaction's own mark may yet be rolled back
+            current_.reserved_ids().skip(CatalogueCopy::id_number(id));
         return true;
     }
 

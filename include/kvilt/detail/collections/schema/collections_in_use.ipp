@@ -17,7 +17,10 @@ KVILT_DECL const std::atomic<std::uint64_t>& CollectionsInUse::observe(std::uint
 
 KVILT_DECL void CollectionsInUse::invalidate() {
     const std::lock_guard lock(mutex_);
-    for (auto& [number, collection] : collections_) collection.generation.fetch_add(1);
+    for (auto& [number, collection] : collections_) {
+        collection.generation.fetch_add(1);
+        collection.reserved_ids.clear();
+    }
 }
 
 KVILT_DECL Result<std::shared_ptr<const void>> CollectionsInUse::add(std::uint64_t number, const std::string& signature,

@@ -39,6 +39,12 @@ public:
         used_ = std::max(used_, id);
     }
 
+    // Gives up all ids, because rows may have been copied over them.
+    void clear() {
+        const std::lock_guard lock(mutex_);
+        used_ = last_ = 0;
+    }
+
 private:
     std::mutex mutex_{};
     std::uint64_t used_ = 0;

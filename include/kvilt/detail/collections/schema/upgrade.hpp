@@ -55,6 +55,7 @@ public:
 private:
     UpgradeTransactionOf(BackendOf<S>& store, Drafts& drafts) : state_(std::in_place, store) {
         state_.upgrade = &drafts;
+        state_.backend.sequence_mode() = detail::SequenceMode::inside; // a failed upgrade must use up no ids
     }
 
     detail::TransactionState<typename BackendOf<S>::Transaction> state_;
