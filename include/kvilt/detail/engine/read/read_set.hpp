@@ -5,6 +5,7 @@
 #include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/key_set.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
@@ -75,6 +76,7 @@ private:
     }
 
     detail::KeySet keys_{};
+    mutable detail::LeanVector<detail::KeyIndex::Number> sorted_keys_{}; // only once a range tombstone is checked
     std::map<Place, std::vector<Range>> ranges_{};
 };
 

@@ -12,8 +12,14 @@ KVILT_DECL void ReadSet::sort() {
 // Has KVILT_DECL only on its declaration, because g++ warns if `inline` follows [[gnu::noinline]].
 bool ReadSet::overlaps(const LogRecord& range_tombstone) const {
     const RangeTombstone erased(range_tombstone);
-    for (const Bytes key : keys_)
-        if (key >= erased.from && erased.ends_above(key)) return true;
+    if (sorted_keys_.size() != keys_.size()) {
+        sorted_keys_.resize(keys_.size());
+        for (detail::KeyIndex::Number number = 0; number < keys_.size(); ++number) sorted_keys_[number] = number;
+        std::sort(sorted_keys_.begin(), sorted_keys_.end(), [&](auto a, auto b) { return keys_[a] < keys_[b]; });
+    }
+    const auto key = std::partition_point(sorted_keys_.begin(), sorted_keys_.end(),
+                                          [&](auto number) { return keys_[number] < erased.from; });
+    if (key != sorted_keys_.end() && erased.ends_above(keys_[*key])) return true;
     for (const auto& [place, ranges] : ranges_)
         for (const Range& range : ranges)
             if ((!range.to || erased.from < *range.to) && erased.ends_above(range.from)) return true;
