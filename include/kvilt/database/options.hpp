@@ -23,13 +23,14 @@ struct DatabaseOptions {
     /// Each commit then waits for the disk. If false, writes still survive a process crash.
     bool sync_every_write = false;
     /// If positive, a background thread syncs the WAL at this interval, which bounds the writes that a power loss can
-    /// lose. It has no effect with `sync_every_write`.
+    /// lose. It must not be negative, and has no effect with `sync_every_write`.
     Duration sync_interval{};
     /// The size in bytes at which the memtable is flushed to an SSTable. Must be at least 64 KiB.
     ///
     /// A larger memtable reduces compaction work, but uses more memory and lengthens recovery.
     std::size_t memtable_bytes_max = 64_MiB;
-    /// A budget in bytes for the memtables and the WAL segments, of at least 1 MiB, or 0 for no budget.
+    /// A budget in bytes for the memtables and the WAL segments, of at least 1 MiB. With 0, the sizes that were left
+    /// at their defaults are fitted into half of the container's or machine's memory.
     ///
     /// It caps the memtable at a twelfth of the budget, and `cache_bytes_max` at a quarter. SSTables are read through
     /// the kernel's page cache, which the budget does not cover.
@@ -37,14 +38,15 @@ struct DatabaseOptions {
     /// The algorithm that compresses new SSTables, which must be one of compression::Linked.
     ///
     /// If it is not set, the database uses the algorithm of its newest SSTable, or none if it has no SSTable yet.
-    /// Existing SSTables keep their algorithm until a compaction rewrites them. Compression saves disk space, but a
-    /// read that misses the cache has to decompress a block of 16 KiB.
+    /// Existing SSTables keep their algorithm until a compaction, or compact(), rewrites them. Compression saves disk
+    /// space, but a read that misses the cache has to decompress a block of 16 KiB.
     std::optional<compression::Kind> compression{};
     /// The memory in bytes for decompressed blocks, at least 64 KiB. It stays unused unless SSTables are compressed.
     std::size_t cache_bytes_max = 64_MiB;
     /// If true, turns on the change feed for subscribe(), unless `read_only` is set.
     ///
-    /// The store records this, so the feed stays on however it is opened later, until discard_history() turns it off.
+    /// The store records this, so the feed stays on however it is opened later, even with false, until
+    /// discard_history() turns it off.
     /// While the feed is on, old WAL segments stay on disk, and each open for writing syncs a small file.
     bool change_feed = false;
     /// The disk space in bytes for the history of the change feed. Subscribers that fall further behind get Errc::gap.

@@ -64,7 +64,9 @@ public:
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Answer<std::optional<Commit>> next() {
         KVILT_TRY(backend_.check());
-        if (!history_->is_on()) return engine::history_gap("discard_history() has turned the change feed off");
+        if (!history_->is_on())
+            return engine::history_gap("discard_history() has turned the change feed off, so first reopen the store "
+                                       "with {.change_feed = true}");
         if (!has_more()) KVILT_TRY(make_durable());
         if (!has_more()) return std::optional<Commit>();
         KVILT_TRY_ASSIGN(records, take_from(choose_shard()));

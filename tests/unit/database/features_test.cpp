@@ -441,6 +441,29 @@ TEST_SUITE("database features") {
         CHECK(is_filled(open_in(world).value()));
     }
 
+    TEST_CASE("compact() applies a new compression option to a store that has nothing else to compact") {
+        MemoryWorld world;
+        std::vector<std::uint64_t> sizes;
+        for (const Algorithm algorithm : {Algorithm::none, Algorithm::lz4, Algorithm::none}) {
+            Database db = open_in(world, {.compression = algorithm}).value();
+            if (sizes.empty()) db.put("key", std::string(20'000, 'v')).value();
+            db.compact().value();
+            sizes.push_back(db.stats().table_bytes);
+        }
+        CHECK(sizes[1] < sizes[0] / 2);
+        CHECK(sizes[2] == sizes[0]);
+    }
+
+    TEST_CASE("a read-only checkpoint can be subscribed to from its end") {
+        MemoryWorld world;
+        Database db = open_in(world, {.change_feed = true}).value();
+        db.put("key", "value").value();
+        db.checkpoint("copy").value();
+        const Environment environment = world.environment();
+        Database copy = Database::open("copy", {.read_only = true, .environment = &environment}).value();
+        CHECK(!subscribe(copy).value().next().value());
+    }
+
     TEST_CASE("a damaged compressed block is reported and salvage keeps the others") {
         MemoryWorld world;
         Database db = open_in(world, {.compression = Algorithm::lz4}).value();

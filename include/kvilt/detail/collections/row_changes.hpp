@@ -80,7 +80,8 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
     static_assert(
         takes_row,
         "kvilt: the visitor of visit_changes() must accept a key and a std::optional of the value, and may "
-        "accept the expiry time as a third argument, a std::optional<std::chrono::system_clock::time_point>.");
+        "accept the expiry time as a third argument, a std::optional<std::chrono::system_clock::time_point>. The key "
+        "of a table is a std::tuple, even if it has one field.");
     if (record.kind() == Kind::range_tombstone) {
         if constexpr (std::is_invocable_v<Visitor&, ErasedRows<Key>>)
             return collections::call_visitor(visit, ErasedRows<Key>(record, rows.prefix, rows.placed_bytes));
@@ -88,7 +89,8 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
             return {}; // the visitor learns of the drop, which covers these rows
         else
             return failure(Errc::invalid_argument, "visit changes",
-                           "a range of rows was erased: pass a visitor that also accepts ErasedRows");
+                           "a range of rows was erased: pass a visitor that also accepts ErasedRows<Key>, where the "
+                           "Key of a table is a std::tuple of its key fields");
     }
     const Bytes bytes = record.key().substr(rows.prefix.size());
     KVILT_TRY_ASSIGN(key, decode_key<Key>(bytes.substr(0, bytes.size() - rows.placed_bytes)));

@@ -22,8 +22,8 @@ inline std::string encode_positions(std::span<const engine::HistoryPosition> pos
 inline Result<std::vector<engine::HistoryPosition>> decode_positions(Bytes text, std::size_t shards) {
     if (text.size() != 1 + shards * 24 || text.front() != position_version)
         return failure(Errc::invalid_argument, "subscribe",
-                       "the bytes are not a change feed position for a store with " + std::to_string(shards) +
-                           " shards");
+                       "the bytes are not a position in this store's change feed: pass the unchanged result of "
+                       "position(), which is binary data");
     std::vector<engine::HistoryPosition> positions;
     for (const char* at = text.data() + 1; positions.size() < shards; at += 24)
         positions.push_back({coding::load<std::uint64_t>(at), coding::load<std::uint64_t>(at + 8),

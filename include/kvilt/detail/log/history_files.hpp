@@ -296,7 +296,8 @@ private:
         const FileHeader header{.version = version,
                                 .number = claimed ? 0 : unclaimed_history,
                                 .identity = context_.identity,
-                                .synced = LogPosition::unpack(std::max<std::uint64_t>(bytes_max_, 1))};
+                                .synced =
+                                    LogPosition::unpack(std::max<std::uint64_t>(bytes_max_, 8))}; // drops three bits
         header.write(text.data(), "his");
         for (const Timeline& one : timelines) {
             coding::append(text, one.id);

@@ -170,11 +170,13 @@ private:
         }
     }
 
-    // A file that overlaps no other input is worth rewriting only if it is small or has versions or tombstones to drop.
+    // A file that overlaps no other input is worth rewriting only if it is small, has versions or tombstones to drop,
+    // or has another compression.
     bool worth_rewriting(const Reader& reader, [[maybe_unused]] const Snapshots& snapshots,
                          const RangeTombstones* erased) const {
         const TableFile& file = reader.file();
         if (erased != nullptr && any_may_cover(*erased, file)) return true;
+        if (directory_->has_other_compression(reader)) return true;
         if constexpr (TableDirectory::Retention::expires)
             if (file.deadlines.any_expired(snapshots.expired_until)) return true;
         return file.tombstones != 0 || !reader.single_version() || file.bytes < file_bytes_max_ / 2;

@@ -116,6 +116,13 @@ public:
 
     const Environment& environment() const noexcept { return context_.environment; }
 
+    // Whether the file predates a change of the store's compression option.
+    bool has_other_compression([[maybe_unused]] const Reader& file) const noexcept {
+        if constexpr (std::same_as<Compression, compression::Selectable>)
+            return file.compressed_with() != options_.compression;
+        return false;
+    }
+
     // For compression::Selectable. Must precede the first create().
     void compress_with(compression::Kind kind) noexcept { options_.compression = kind; }
 

@@ -561,6 +561,8 @@ private:
     bool fully_compacted(const Version& version, const Snapshots& snapshots, const RangeTombstonesPtr& erased) const {
         if (version.runs() == 0) return true;
         if (version.runs() > 1) return false;
+        for (const auto& file : version.open_files())
+            if (directory_.has_other_compression(*file.reader)) return false;
         if (erased != nullptr)
             for (const TableFile& file : version.files())
                 if (any_may_cover(*erased, file)) return false;

@@ -22,7 +22,11 @@ public:
     static Result<std::unique_ptr<AnyCommitReader>> open(Engine<P>& engine, HistoryPosition position) {
         const State<P>& state = engine.state();
         const auto& history = state.log->history();
-        if (!history.contains(position.timeline, position.seen) || position.seen > state.published.load())
+        // A backup or checkpoint has no timeline until it is opened for writing, and only its end is a valid position.
+        const bool is_end_of_copy =
+            history.timeline().id == 0 && position.timeline == 0 && position.seen == state.published.load();
+        if (!is_end_of_copy &&
+            (!history.contains(position.timeline, position.seen) || position.seen > state.published.load()))
             return history_gap("the position is not in the history of this store, which may be a restored copy");
         // If the store has been reopened since the position was saved, recovery may have discarded empty frames before
         // the position and appended new frames in their place. The saved offset might then not be a frame boundary, so
