@@ -70,12 +70,18 @@ bool send(Connection& cache, const kvilt::Commit& commit) {
     cache.receive(position);
     const auto copy = [&](const kvilt::Commit& commit) { send(cache, commit); };
     auto feed = kvilt::subscribe(shop, position);
-    if (position.empty() || (!feed && feed.error() == kvilt::Errc::gap)) {
+    const auto start_over = [&] {
         cache.send("begin anew", "");
         feed = kvilt::copy_and_subscribe(shop, copy);
+    };
+    if (position.empty() || (!feed && feed.error() == kvilt::Errc::gap)) start_over();
+    for (int commits = 0; commits < 1'000;) {
+        const auto commit = feed.value().next(1s);
+        if (!commit.has_value() && commit.error() == kvilt::Errc::gap)
+            start_over();
+        else if (commit.value() && send(cache, *commit.value()))
+            ++commits;
     }
-    for (int commits = 0; commits < 1'000;)
-        if (const auto commit = feed->next(1s).value(); commit && send(cache, *commit)) ++commits;
     for (;;) std::raise(SIGKILL); // crash while the sales thread is still writing
 }
 
