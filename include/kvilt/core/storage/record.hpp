@@ -4,6 +4,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 
 #include <cstring>
@@ -111,7 +112,13 @@ public:
     /// Returns the type of the record.
     Kind kind() const noexcept { return static_cast<Kind>(tag_ & 0xff); }
     /// Returns the sequence number.
-    Sequence sequence() const noexcept { return tag_ >> 8; }
+    Sequence sequence() const noexcept {
+#ifdef KVILT_THREAD_SANITIZER
+        return __atomic_load_n(&tag_, __ATOMIC_RELAXED) >> 8; // the race with roll_back() is deliberate
+#else
+        return tag_ >> 8;
+#endif
+    }
     /// Returns the conflict policy's stamp, which may be empty.
     Bytes stamp() const noexcept { return {data(), stamp_bytes()}; }
     /// Returns the encoded key.
