@@ -31,6 +31,13 @@ TEST_CASE("a small container shrinks the default sizes of an LSM store but not t
     chosen.memtable.bytes_max = 32_MiB;
     CHECK(fitted(chosen, 192_MiB) == std::pair(32_MiB, 24_MiB));
     CHECK(fitted({}, 1).first >= 64_KiB);
+
+    for (const std::size_t budget : {std::size_t{0}, std::size_t{32_MiB}}) {
+        engine::EngineOptions<P> options;
+        options.memory_bytes_max = budget;
+        engine::fit_defaults_to_memory<P>(options, 128_MiB);
+        CHECK(options.table.file_bytes_max == 8_MiB);
+    }
 }
 
 TEST_CASE("the manifest does not grow with the number of freed segments") {

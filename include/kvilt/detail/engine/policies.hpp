@@ -144,6 +144,12 @@ Result<void> apply_budget(EngineOptions<P>& options) {
 template <class P>
 void fit_defaults_to_memory(EngineOptions<P>& options, std::uint64_t limit_bytes) {
     EngineOptions<P> fitted;
+    // Building an SSTable takes 16 bytes per key, and three times that while the array grows. For index entries, that
+    // is more than the size of the file, and no budget covers it.
+    if (options.table.file_bytes_max == fitted.table.file_bytes_max)
+        options.table.file_bytes_max = static_cast<std::size_t>(
+            std::clamp<std::uint64_t>(limit_bytes / 16 / options.engines, 4_MiB, fitted.table.file_bytes_max));
+    if (options.memory_bytes_max != 0) return;
     const bool has_default_memtable = options.memtable.bytes_max == fitted.memtable.bytes_max;
     const bool has_default_cache = options.table.cache_bytes_max == fitted.table.cache_bytes_max;
     fitted.memory_bytes_max = std::max<std::size_t>(limit_bytes / 2 / options.engines, memory_bytes_min);

@@ -48,7 +48,7 @@ public:
     static Result<Recovery> begin(EngineOptions<P> options, const std::string& directory,
                                   const Environment& environment) {
         if constexpr (P::tables)
-            if (options.memory_bytes_max == 0 && environment.files != nullptr)
+            if (environment.files != nullptr)
                 fit_defaults_to_memory<P>(options, environment.files->memory_limit_bytes());
         KVILT_TRY(apply_budget<P>(options));
         Recovery recovery(std::move(options), directory, environment);
