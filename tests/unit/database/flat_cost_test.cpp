@@ -171,7 +171,7 @@ TEST_CASE("each operation does the same work when unrelated data grows 16 times"
         const Costs small = costs_with(2'100, in_sstables);
         for (const auto& [name, large] : costs_with(16 * 2'100, in_sstables)) {
             const Work& expected = small.at(name);
-            INFO(name, in_sstables ? " in SSTables" : " in the memtable");
+            INFO(name, std::string(in_sstables ? " in SSTables" : " in the memtable"));
             CHECK(large.records_read == expected.records_read);
             CHECK(large.blocks_read <= expected.blocks_read + 3); // a range may straddle other block boundaries
             CHECK(large.records_written == expected.records_written);
