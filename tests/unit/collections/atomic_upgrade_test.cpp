@@ -253,7 +253,7 @@ struct City {
 
 TEST_CASE("a failed upgrade uses up no ids") {
     using namespace numbered;
-    using Cities = Table<City, PrimaryKey<&City::id>, AutoIncrement>;
+    using Cities = Table<numbered::City, PrimaryKey<&numbered::City::id>, AutoIncrement>;
     MemoryWorld world;
     const Environment environment = world.environment();
     auto db = Database::open("store", {.environment = &environment}).value();
