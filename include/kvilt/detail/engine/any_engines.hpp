@@ -1,4 +1,4 @@
-// What backups, bulk loads and change feeds need from the engines of a store, without their types.
+// The type-erased interface through which backups, bulk loads and change feeds access the engines of a store.
 // docs/decisions/0093-one-engine-with-run-time-switches.md
 //
 // Backups, BulkLoad and ChangeFeed are written against these classes, and get them from maintenance_of(). They
