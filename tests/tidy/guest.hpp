@@ -79,9 +79,9 @@ inline Violations check_statics(Text header, Text text) {
 inline constexpr Text unfiltered_functions =
     "access clock_gettime close closedir connect faccessat fallocate fchmod fchmodat fchown fchownat fcntl fdatasync "
     "fdopendir flock freeaddrinfo fstat fstatat fstatfs fstatvfs fsync ftruncate gai_strerror getaddrinfo getcwd "
-    "getegid getentropy geteuid getpid getrlimit getrusage getsockopt ioctl linkat lseek madvise mkdirat mmap munmap "
-    "nanosleep open openat poll posix_fadvise prctl pread preadv2 pwrite read readdir recv renameat sched_yield send "
-    "setsockopt socket stat statfs statx sync_file_range sysconf unlinkat";
+    "getegid getentropy geteuid getpid getrlimit getrusage getsockopt ioctl linkat lseek madvise mkdirat mmap msync "
+    "munmap nanosleep open openat poll posix_fadvise prctl pread preadv2 pwrite read readdir recv renameat "
+    "sched_yield send setsockopt socket stat statfs statx sync_file_range sysconf unlinkat";
 
 // Functions that are safe only with the precautions that these files take.
 inline constexpr std::pair<Text, Text> confined_functions[] = {

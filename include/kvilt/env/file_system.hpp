@@ -129,6 +129,10 @@ public:
     /// for a sparse file and on a copy-on-write file system. kvilt writes through a mapping only if it is true. An
     /// implementation that cannot tell returns false, as the default does.
     virtual bool overwrites_in_place() const noexcept { return false; }
+    /// Gives up the file descriptor if sync() can do without it, and returns whether it did. `mapping` must be this
+    /// file's MapMode::write mapping. Afterwards, only sync() may be called, and only while `mapping` exists. No other
+    /// thread may use the file during this call. The default does nothing and returns false.
+    virtual bool release_descriptor([[maybe_unused]] const Mapping& mapping) noexcept { return false; }
     /// Returns the length of the file in bytes.
     ///
     /// @retval Errc::io The length could not be determined.

@@ -32,6 +32,7 @@ public:
     Result<void> flush(File&) noexcept { return {}; }
     void reopen(std::size_t) noexcept {}
     void file_replaced(std::size_t) noexcept {}
+    bool release_descriptor(File& file) const noexcept { return !appends_ && file.release_descriptor(*mapping_); }
 
     // Switches the rest of the segment to small pages, so that syncing a small commit writes back little data.
     //

@@ -208,7 +208,8 @@ TEST_CASE("the worker verifies flushed files before the first read") {
 
 TEST_CASE("the worker creates the file of the next log segment before a writer needs it") {
     ThreadedWorld world;
-    auto store = Many::open("store", {}, world.environment()).value();
+    // If segments could grow larger, the first few files would not be prepared.
+    auto store = Many::open("store", {.log = {.segment_bytes_max = 1_MiB}}, world.environment()).value();
     fill(store, 0, 160); // more than the first segment (64 KiB) and less than the second (128 KiB) can hold
     const auto files = [&] {
         const auto names = world.files().list("store").value();

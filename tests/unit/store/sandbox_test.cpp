@@ -1,5 +1,6 @@
 // Checks stores under a seccomp filter and at the limit on threads.
 #include <kvilt/database.hpp>
+#include <kvilt/env/posix.hpp>
 
 #include <doctest/doctest.h>
 
@@ -51,6 +52,24 @@ TEST_CASE("a store survives a filter that forbids mincore() even if it is instal
         return restrict_call(SYS_mincore, SECCOMP_RET_KILL_PROCESS) && overwrite(db) && db.flush() && overwrite(db) &&
                db.compact() && db.close();
     })));
+}
+
+TEST_CASE("a sync needs no free descriptor, and covers the WAL segments that have none") {
+    if (!has_seccomp()) return;
+    for (const bool fails : {false, true}) {
+        const TemporaryDirectory directory;
+        CHECK(exited_cleanly(fork_child([&] {
+            auto db = Database::open(directory / "db").value();
+            for (int n = 0; n < 200; ++n) db.put(std::to_string(n), std::string(1'000, 'v')).value();
+            const bool has_mapped_writes = Environment::system()
+                                               .files->open(directory / "db/log-000001", OpenMode::read)
+                                               .value()
+                                               ->overwrites_in_place();
+            restrict_call(SYS_openat, SECCOMP_RET_ERRNO | EMFILE);
+            if (fails) restrict_call(SYS_msync, SECCOMP_RET_ERRNO | EIO);
+            return db.sync().has_value() == !(fails && has_mapped_writes);
+        })));
+    }
 }
 
 TEST_CASE("at the thread limit the writers compact and periodic work is refused") {

@@ -49,7 +49,7 @@ private:
     int number_ = -1;
 };
 
-// Thread-safe, except for close(). Handles short reads, short writes and EINTR.
+// Thread-safe, except for close() and release_descriptor(). Handles short reads, short writes and EINTR.
 class PosixFile final : public File {
 public:
     // `path` is for error messages.
@@ -112,6 +112,10 @@ public:
     // Trusts only ext4 and tmpfs. On XFS, even a plain `cp` shares the file's blocks, and it may run at any time.
     KVILT_DECL bool overwrites_in_place() const noexcept override;
 
+    // A mapping keeps the open file description alive. msync() therefore reports the same writeback errors as a sync of
+    // the descriptor, and unlike opening the file again, it needs no free descriptor and no permission.
+    KVILT_DECL bool release_descriptor(const Mapping& mapping) noexcept override;
+
     KVILT_DECL Result<std::uint64_t> size() const override;
 
     KVILT_DECL Result<void> resize(std::uint64_t bytes) override;
@@ -134,6 +138,7 @@ private:
 
     FileDescriptor descriptor_;
     std::string path_;
+    const Mapping* mapping_ = nullptr; // stands in for the descriptor after release_descriptor()
 };
 
 } // namespace kvilt::detail

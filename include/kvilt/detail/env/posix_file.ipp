@@ -62,6 +62,11 @@ KVILT_DECL Result<void> PosixFile::write_at(std::uint64_t offset, Bytes bytes) {
 }
 
 KVILT_DECL Result<void> PosixFile::sync() {
+    if (mapping_ != nullptr) {
+        if (detail::retry_interrupted([&] { return ::msync(mapping_->data(), mapping_->bytes(), MS_SYNC); }) == -1)
+            return failed("sync");
+        return {};
+    }
     if (detail::retry_interrupted([&] { return detail::sync_data(fd()); }) == -1) return failed("sync");
     if (detail::link_count(fd()) == 0) return detail::removed_while_open("sync", path_);
     return {};
@@ -85,6 +90,14 @@ KVILT_DECL bool PosixFile::overwrites_in_place() const noexcept {
 #else
     return false;
 #endif
+}
+
+KVILT_DECL bool PosixFile::release_descriptor(const Mapping& mapping) noexcept {
+    // On the file systems that pass this test, msync() is fdatasync() of the mapped range.
+    if (!overwrites_in_place()) return false;
+    mapping_ = &mapping;
+    descriptor_ = {};
+    return true;
 }
 
 KVILT_DECL Result<std::uint64_t> PosixFile::size() const {

@@ -27,6 +27,8 @@ namespace kvilt::log::detail {
 //   void file_replaced(end)                          a new file now holds [0, end), and no more appends will follow
 //   Result<Stored> stored(File&, end)                returns the part of [0, end) that has reached the file
 //
+// It may also provide `bool release_descriptor(File&) const`, if it needs nothing but File::sync() for a full segment.
+//
 // After a segment is freed, the log may reuse this object and its file for a later segment. The log's mutex guards all
 // mutable fields except `end`, which only the writer modifies.
 template <ThreadsTag Threads, class Memory>

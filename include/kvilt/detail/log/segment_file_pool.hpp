@@ -40,6 +40,10 @@ public:
         const kvilt::detail::MutexLock lock(mutex_);
         return sizes_.too_many(count, bytes);
     }
+    std::size_t outgrown_below() const noexcept {
+        const kvilt::detail::MutexLock lock(mutex_);
+        return sizes_.outgrown_below();
+    }
     ~SegmentFilePool() { remove_freed(); }
     SegmentFilePool(const SegmentFilePool&) = delete;
     SegmentFilePool& operator=(const SegmentFilePool&) = delete;
@@ -122,7 +126,7 @@ public:
         {
             const kvilt::detail::MutexLock lock(mutex_);
             const auto reusable = [this](const SegmentPtr& spare) { return sizes_.reusable(spare->capacity); };
-            if (last_ != last || std::any_of(spares_.begin(), spares_.end(), reusable) ||
+            if (last_ != last || sizes_.is_starting() || std::any_of(spares_.begin(), spares_.end(), reusable) ||
                 !has_spare_room(sizes_.wanted()))
                 return;
             segment = named(0, lock);

@@ -131,6 +131,7 @@ public:
         // The new segment's header records where the previous segment ends. Close the previous segment now, so that it
         // cannot grow past that point even if writing the header fails.
         close_active();
+        release_descriptors();
         const FileHeader header{.number = next_,
                                 .identity = context().identity,
                                 .synced = synced(),
@@ -459,6 +460,20 @@ protected: // for WithHistory
         if (!std::exchange(ended_, true))
             store_.grow(active_ == nullptr ? 0 : active_->end.load(), active_ == nullptr ? 0 : active_->capacity);
         active_ = nullptr;
+    }
+
+    // Releases the descriptors of the segments that the log has outgrown, so that a store does not hold one for each
+    // doubling of the segment size. A segment that another thread is using is left for the next call; new references
+    // are taken only under mutex_. A file that is not recyclable may no longer be the one that is mapped.
+    void release_descriptors() noexcept {
+        if constexpr (requires(Memory& memory, File& file) { memory.release_descriptor(file); }) {
+            const std::size_t outgrown_below = store_.outgrown_below();
+            const kvilt::detail::MutexLock lock(mutex_);
+            KVILT_ASSERT(active_ == nullptr);
+            for (const auto& segment : segments_)
+                if (segment.use_count() == 1 && segment->capacity < outgrown_below && segment->recyclable)
+                    segment->recyclable = !segment->memory.release_descriptor(*segment->file);
+        }
     }
 
     // Writes out buffered bytes before the next segment starts. On failure, they stay in the buffer.

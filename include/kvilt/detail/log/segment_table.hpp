@@ -49,6 +49,13 @@ public:
     bool reusable(std::size_t capacity) const noexcept { return capacity >= wanted() / 2 && capacity / 2 <= wanted(); }
     std::size_t wanted() const noexcept { return std::min(next_, cap_); }
 
+    // Returns true during the first doublings of a log whose segments may become large. Many stores never get further.
+    bool is_starting() const noexcept { return next_ <= 1_MiB && std::min(most_, cap_) > 1_MiB; }
+
+    // Segments below this capacity are too small to be reused, because the size has doubled twice since. Returns 0
+    // while the cap sets the size, because the cap can fall again.
+    std::size_t outgrown_below() const noexcept { return next_ <= cap_ ? next_ / 2 : 0; }
+
     // Validates a policy's minimum and maximum segment sizes. `policy` is used in error messages.
     KVILT_DECL static Result<void> validate(std::size_t least, std::size_t most, const char* policy);
 
