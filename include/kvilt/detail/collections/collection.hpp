@@ -146,6 +146,7 @@ struct Definition {
     Result<std::string> encode_over(const Value& value, std::optional<Bytes> replaced) const {
         if constexpr (typed::has_schema<Value>) {
             std::string row;
+            if (replaced) row.reserve(replaced->size()); // rows rarely change much in size
             ValueCodec<Value>::append(row, value);
             set_tag(row, tag);
             return keep_unknown_fields(std::move(row), replaced);

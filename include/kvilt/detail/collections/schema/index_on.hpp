@@ -143,7 +143,9 @@ struct IndexOn {
 private:
     template <class... Parts>
     static IndexEntry entry_from(const std::string& prefix, Bytes row_key, const Parts&... parts) {
-        IndexEntry entry{prefix};
+        IndexEntry entry;
+        entry.key.reserve(79); // most keys then allocate once
+        entry.key.append(prefix);
         complete_entry(entry, row_key, parts...);
         return entry;
     }
