@@ -255,6 +255,8 @@ std::vector<Measurements> rows_open_get_close(MeasuredStore& store) {
 std::vector<Measurements> open_many_stores(MeasuredStore& store) {
     constexpr std::uint64_t rows = 1000;
     raise_descriptor_limit();
+    const auto anonymous_bytes = [] { return number_in("/proc/self/status", "RssAnon:") * 1024; };
+    const double anonymous_before = anonymous_bytes();
     Users users(store, rows);
     std::vector<std::unique_ptr<Engine>> engines;
     std::vector<std::unique_ptr<RowSession>> sessions;
@@ -268,6 +270,7 @@ std::vector<Measurements> open_many_stores(MeasuredStore& store) {
     for (const auto& session : sessions) expect_row(store, *session, users(rows - 1));
     figures.threads = number_in("/proc/self/status", "Threads:");
     figures.resident_bytes = number_in("/proc/self/status", "VmRSS:") * 1024;
+    figures.heap_bytes = anonymous_bytes() - anonymous_before;
     // The iterator has a descriptor of its own.
     figures.descriptors =
         static_cast<double>(std::distance(std::filesystem::directory_iterator("/proc/self/fd"), {}) - 1);
