@@ -79,6 +79,20 @@ TEST_CASE("compacting a range frees its space and rewrites little else") {
 }
 
 // https://github.com/google/leveldb/issues/227
+// Building a file takes memory in proportion to its size, and a store may have moved to a smaller container.
+TEST_CASE("a range compaction splits a file that was written with a larger limit") {
+    MemoryWorld world;
+    auto store = Tree::open("store", {}, world.environment()).value();
+    load(store, 2'000);
+    store.compact().value();
+    store.close().value();
+    store = Tree::open("store", small_files(), world.environment()).value();
+    store.erase(name(5)).value();
+    store.compact(names(4, 6)).value();
+    CHECK(store.stats().table_bytes / store.stats().tables < 64_KiB);
+    CHECK(read_all(store).size() == 1'999);
+}
+
 TEST_CASE("one range compaction frees a large batch that was erased") {
     MemoryWorld world;
     auto store = Tree::open("store", small_files(), world.environment()).value();

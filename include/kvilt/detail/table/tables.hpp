@@ -522,10 +522,8 @@ private:
         return garbage_bytes / all_bytes;
     }
 
-    // A purge splits a file only if the disk has become too small for its size.
-    std::uint64_t purged_file_bytes_max() const noexcept {
-        return file_bytes_max_ < options_.file_bytes_max ? 2 * file_bytes_max_ : ~std::uint64_t{0};
-    }
+    // A purge splits a file only if it was written for a larger disk, more memory or other options.
+    std::uint64_t purged_file_bytes_max() const noexcept { return 2 * file_bytes_max_; }
 
     // A key is dropped only if every reader finds it in a newer run or a memtable, and a tombstone only if no older run
     // has its key.
