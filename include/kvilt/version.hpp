@@ -6,4 +6,4 @@
 /// The minor version of kvilt.
 #define KVILT_VERSION_MINOR 17
 /// The patch version of kvilt.
-#define KVILT_VERSION_PATCH 0
+#define KVILT_VERSION_PATCH 1
