@@ -4,12 +4,12 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/paged_array.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/table/filter.hpp>
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 namespace kvilt::filter {
 
@@ -70,7 +70,7 @@ struct Bloom {
         }
 
     private:
-        std::vector<std::uint64_t> hashes_;
+        kvilt::detail::PagedArray<std::uint64_t> hashes_;
     };
 
     /// Reads a serialized Bloom filter, regardless of the number of bits per key that it was built with.

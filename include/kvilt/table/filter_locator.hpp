@@ -4,12 +4,11 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/paged_array.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/table/filter.hpp>
 
 #include <bit>
-#include <vector>
 
 namespace kvilt::filter {
 
@@ -138,7 +137,7 @@ struct Locator {
             return bytes;
         }
 
-        kvilt::detail::LeanVector<Key> keys_;
+        kvilt::detail::PagedArray<Key> keys_;
     };
 
     /// Reads a serialized locator.

@@ -2,7 +2,7 @@
 // docs/formats/table.md
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/pages.hpp>
 #include <kvilt/detail/table/block_builder.hpp>
 #include <kvilt/detail/table/direct_writer.hpp>
 #include <kvilt/detail/table/format.hpp>
@@ -58,17 +58,18 @@ public:
     KVILT_DECL Result<void> finish(std::unique_ptr<File>* unsynced);
 
 private:
-    char* buffer() noexcept { return reinterpret_cast<char*>(pages_.data()); }
-    // The buffer grows on demand, because most SSTables are small.
+    char* buffer() noexcept { return pages_.data(); }
+    // The buffer grows on demand, because most SSTables are small. A full-size one is mapped, which aligns it for
+    // direct I/O. Aligned blocks from glibc would fragment its heaps.
     KVILT_DECL void make_room(std::size_t bytes);
 
     KVILT_DECL Result<void> flush();
 
     FileSystem* files_;
     std::string path_;
-    std::unique_ptr<File> file_;              // null when finished
-    kvilt::detail::LeanVector<Page> pages_{}; // the write buffer
-    std::size_t waiting_ = 0;                 // bytes buffered
+    std::unique_ptr<File> file_;         // null when finished
+    kvilt::detail::ZeroedPages pages_{}; // the write buffer
+    std::size_t waiting_ = 0;            // bytes buffered
     std::uint64_t written_ = 0;
     DirectWriter* direct_ = nullptr;
 };
@@ -247,6 +248,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
     footer.filter = built.kind;
     footer.filter_bytes = built.bytes.size();
     KVILT_TRY_ASSIGN(filter_checksum, append(built.bytes));
+    kvilt::detail::discard_pages(built.bytes.data(), built.bytes.size()); // see PagedArray
     footer.filter_checksum = filter_checksum;
     const std::string index = index_.finish(kind_ != compression::Kind::none);
     if (index.empty()) return failure(Errc::full, "build SSTable", "the index keys of an SSTable cannot exceed 4 GiB");

@@ -30,8 +30,10 @@ KVILT_DECL Result<void> OutputFile::finish(std::unique_ptr<File>* unsynced) {
 }
 
 KVILT_DECL void OutputFile::make_room(std::size_t bytes) {
-    if (bytes > pages_.size() * sizeof(Page))
-        pages_.resize(round_up(std::bit_ceil(bytes), sizeof(Page)) / sizeof(Page));
+    if (bytes <= pages_.bytes()) return;
+    kvilt::detail::ZeroedPages larger(bytes <= 64_KiB ? std::bit_ceil(bytes) : write_bytes);
+    if (waiting_ != 0) std::memcpy(larger.data(), pages_.data(), waiting_);
+    pages_ = std::move(larger);
 }
 
 KVILT_DECL Result<void> OutputFile::flush() {

@@ -2,7 +2,7 @@
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/pages.hpp>
 #include <kvilt/env/file_system.hpp>
 
 #include <cstdint>
@@ -10,10 +10,6 @@
 #include <vector>
 
 namespace kvilt::table_file {
-
-struct alignas(4096) Page { // direct I/O requires aligned buffers
-    char bytes[4096];
-};
 
 // The base class writes synchronously and is thread-safe.
 class DirectWriter {
@@ -24,8 +20,7 @@ public:
     virtual ~DirectWriter() = default;
 
     // Writes the first `count` bytes of `pages`. An asynchronous writer starts the write and swaps in another buffer.
-    virtual Result<void> write(File& file, std::uint64_t offset, kvilt::detail::LeanVector<Page>& pages,
-                               std::size_t count) {
+    virtual Result<void> write(File& file, std::uint64_t offset, kvilt::detail::ZeroedPages& pages, std::size_t count) {
         return file.write_direct(offset, bytes_of(pages, count));
     }
     // Waits for pending writes. Call wait() or discard() before closing the file or using it in any other way.
@@ -33,8 +28,8 @@ public:
     virtual void discard() noexcept {}
 
 protected:
-    static Bytes bytes_of(const kvilt::detail::LeanVector<Page>& pages, std::size_t count) noexcept {
-        return {reinterpret_cast<const char*>(pages.data()), count};
+    static Bytes bytes_of(const kvilt::detail::ZeroedPages& pages, std::size_t count) noexcept {
+        return {pages.data(), count};
     }
 };
 
@@ -42,7 +37,7 @@ protected:
 // chunk is built, and the sync at the end of the file has little left to wait for.
 class EarlyWriteback final : public DirectWriter {
 public:
-    Result<void> write(File& file, std::uint64_t offset, kvilt::detail::LeanVector<Page>& pages,
+    Result<void> write(File& file, std::uint64_t offset, kvilt::detail::ZeroedPages& pages,
                        std::size_t count) override {
         KVILT_TRY(file.write_at(offset, bytes_of(pages, count)));
         file.start_writeback(offset, count);

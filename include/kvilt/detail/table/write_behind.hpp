@@ -2,7 +2,7 @@
 // docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/pages.hpp>
 #include <kvilt/detail/table/direct_writer.hpp>
 #include <kvilt/env/executor.hpp>
 
@@ -17,7 +17,7 @@ public:
     explicit WriteBehind(Executor& executor) noexcept : executor_(executor) {}
 
     // Returns the previous chunk's error, if that write failed.
-    KVILT_DECL Result<void> write(File& file, std::uint64_t offset, kvilt::detail::LeanVector<Page>& pages,
+    KVILT_DECL Result<void> write(File& file, std::uint64_t offset, kvilt::detail::ZeroedPages& pages,
                                   std::size_t count) override;
 
     KVILT_DECL Result<void> wait() override;
@@ -34,7 +34,7 @@ private:
     std::mutex mutex_{};   // guards the fields below
     File* file_ = nullptr; // null if no chunk is pending
     std::uint64_t offset_ = 0;
-    kvilt::detail::LeanVector<Page> pages_{};
+    kvilt::detail::ZeroedPages pages_{};
     std::size_t count_ = 0;
     Result<void> written_{};           // the result of the last write
     std::unique_ptr<Worker> worker_{}; // declared last, because its thread uses the other fields

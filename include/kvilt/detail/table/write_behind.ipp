@@ -1,12 +1,11 @@
 // Definitions for write_behind.hpp.
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/table/write_behind.hpp>
 
 namespace kvilt::table_file {
 
-KVILT_DECL Result<void> WriteBehind::write(File& file, std::uint64_t offset, kvilt::detail::LeanVector<Page>& pages,
+KVILT_DECL Result<void> WriteBehind::write(File& file, std::uint64_t offset, kvilt::detail::ZeroedPages& pages,
                                            std::size_t count) {
     // Without a thread, the next call of finish() writes the piece.
     const Result<void> started = kvilt::detail::start_worker(worker_, executor_, [this] {
