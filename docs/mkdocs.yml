@@ -101,6 +101,7 @@ nav:
           - Moving data: guides/moving_data.md
           - Corruption and salvage: guides/salvage.md
       - Replication:
+          - Transactions on replicated disks: guides/mirrored.md
           - Operating a ring: guides/replication.md
           - Slow and hung disks: guides/slow_disks.md
           - Conflict resolution: guides/conflict_resolution.md
@@ -132,6 +133,7 @@ nav:
       - Write path: design/write_path.md
       - Read path: design/read_path.md
       - Quorum write: design/quorum_write.md
+      - Commits on a ring: design/ring_commits.md
       - Backends: design/backend.md
       - Testing: design/testing.md
       - Scaling: design/scaling.md

@@ -166,7 +166,7 @@ set(unit_groups
     "store=collections/atomic_upgrade"
     "store=collections/edits|codec/portable_schemas"
     "ring=allocations/ring_hot_path|transfer/dual_store"
-    "documented_rings=ring/(client|disk_faults|durability|golden_rings|metrics|storage_errors|ttl_formats)"
+    "documented_rings=ring/(client|commit|disk_faults|durability|golden_rings|metrics|storage_errors|ttl_formats)"
     "documented_rings=ring/(isolation/stalls|membership/consistent_hashing|open/first_disk|open/restored_ring)"
     "documented_rings=ring/(membership/bad_disk_during_move|repair/admin_races|repair/damage_repair)"
     "collections=txn"

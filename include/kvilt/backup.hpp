@@ -76,7 +76,7 @@ public:
     ///     restored from its backups can keep using the same backup directory.
     /// @retval Errc::locked Another operation is using the backup directory.
     /// @retval Errc::invalid_argument The backup directory is inside the store's directory, or `store` is a Database
-    ///     that wraps a remote or replicated store.
+    ///     that wraps a remote store.
     /// @retval Errc::unavailable No node of the ring is running.
     /// @retval Errc::read_only The store has no WAL and must be flushed, but an earlier write failed; or `store` is a
     ///     secondary.
@@ -93,8 +93,12 @@ public:
         auto& backend = detail::BackendAccess::backend(store);
         const detail::RunningCallback running(detail::identity_of(backend)); // for on_progress()
         if constexpr (Provides<Backend, Capability::replicated>) {
-            return add_nodes(backend);
+            return add_nodes(
+                [&](cluster::WriteBackup write) { return cluster::RingBackup<Backend>(backend).run(write); });
         } else {
+            if constexpr (Provides<Backend, Capability::type_erased>)
+                if (backend.any().actual.has(Capability::replicated))
+                    return add_nodes([&](cluster::WriteBackup write) { return backend.owner().back_up_nodes(write); });
             engine::StoreFiles files;
             KVILT_TRY(detail::maintenance_of(backend).describe_files(files));
             return add_files(files, {});
@@ -172,46 +176,8 @@ private:
 
     KVILT_DECL Result<Backup> add_files(const engine::StoreFiles& store, const cluster::BackupPlaces& nodes);
 
-    template <class Backend>
-    Result<Backup> add_nodes(Backend& ring) {
-        Result<Backup> added = add_nodes_except(ring, no_node);
-        if (added ||
-            (added.error() != Errc::io && added.error() != Errc::not_found && added.error() != Errc::corruption))
-            return added;
-        const NodeId unreadable = cluster::find_unreadable_node(ring);
-        return unreadable == no_node ? added : add_nodes_except(ring, unreadable);
-    }
-
-    template <class Backend>
-    Result<Backup> add_nodes_except(Backend& ring, NodeId left_out) {
-        if constexpr (!Backend::Ring::P::durable) KVILT_TRY(ring.flush());
-        const auto impatience = ring.nodes().impatience();
-        // These locks prevent shard moves and tombstone purges until the backup has pinned its files.
-        std::unique_lock members(ring.upkeep().members_mutex);
-        std::unique_lock others(ring.operator_mutex());
-        const cluster::OpenNodes nodes(ring, left_out);
-        if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
-        const auto& root = ring.opener().root();
-        engine::StoreFiles files{.root = &ring.disk()};
-        for (const auto* const one : nodes.engines()) files.engines.push_back(&one->disk());
-        files.pin = [&] { // the first write with a TTL changes the ring's manifest
-            const std::tuple held(std::move(members), std::move(others),
-                                  std::unique_lock(ring.ttl_state().manifest_mutex()));
-            return nodes.pin(*root.manifest());
-        };
-        const auto permissions = root.permissions();
-        cluster::BackupPlaces places = nodes.places();
-        places.root = {{.directory = root.path()},
-                       permissions ? *permissions : nodes.engines().back()->disk().permissions()};
-        (void)root.with_time_limit([&](const Environment& environment) -> Result<void> {
-            KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*environment.files, root.path()));
-            places.root->source = std::move(source);
-            return {};
-        });
-        auto added = add_files(files, places);
-        if (added) added->lost_nodes = nodes.down();
-        return added;
-    }
+    // `run` is RingBackup::run().
+    KVILT_DECL Result<Backup> add_nodes(detail::FunctionRef<Result<void>(cluster::WriteBackup)> run);
 
     // `earlier` is the directory of the previous backup with a trailing slash, or empty.
     KVILT_DECL Result<void> write_all(engine::BackupWriter& writer, const engine::StoreFiles& store,

@@ -9,6 +9,18 @@ KVILT_DECL void Backups::on_progress(std::function<void(std::uint64_t done, std:
     progress_.show = std::move(show);
 }
 
+KVILT_DECL Result<Backup> Backups::add_nodes(detail::FunctionRef<Result<void>(cluster::WriteBackup)> run) {
+    Backup added;
+    const auto write = [&](const engine::StoreFiles& files, const cluster::BackupPlaces& nodes) -> Result<void> {
+        KVILT_TRY_ASSIGN(backup, add_files(files, nodes));
+        added = std::move(backup);
+        added.lost_nodes = nodes.left_out;
+        return {};
+    };
+    KVILT_TRY(run(write));
+    return added;
+}
+
 KVILT_DECL Result<Backup> Backups::add_files(const engine::StoreFiles& store, const cluster::BackupPlaces& nodes) {
     FileSystem& files = *environment_.files;
     const engine::StoreDirectory& disk = store.root == nullptr ? *store.engines[0] : *store.root;

@@ -240,7 +240,7 @@ template <class S, class Key>
     bool changes_catalogue = false;
     records.for_each([&](const LogRecord& record) { // an id sequence changes with every insert, and affects no schema
         changes_catalogue |=
-            collections::is_catalogue_key(record.key()) && !record.key().starts_with(collections::sequence_key_prefix);
+            collections::is_catalogue_key(record.key()) && !record.key().starts_with(sequence_key_prefix);
     });
     if (changes_catalogue || !state.is_recorded() || commit.is_initial_copy())
         records.add({.key = collections::catalogue_key(collections::replica_key_prefix, ""), .cell = {.value = key}});

@@ -89,8 +89,7 @@ template <class M, class L, class T, class P, class R, class C>
                         .repaired_cells = monitor.read(cluster::Repaired::cells),
                         .repair_bytes = monitor.read(cluster::Repaired::bytes),
                         .rebuilds = monitor.read(cluster::Repaired::nodes)};
-    for (std::size_t n = 0; n < metrics.calls.size(); ++n) metrics.calls[n] = monitor.read(static_cast<StoreCall>(n));
-    for (std::size_t n = 0; n < metrics.errors.size(); ++n) metrics.errors[n] = monitor.read(static_cast<Errc>(n));
+    monitor.read_into(metrics);
     return metrics;
 }
 

@@ -7,8 +7,11 @@
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
+#include <kvilt/detail/backup/backup_nodes.hpp>
+#include <kvilt/detail/engine/live_files.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
+#include <kvilt/monitoring/metrics.hpp>
 #include <kvilt/replication/leader_follower.hpp>
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/ring/admin.hpp>

@@ -90,7 +90,8 @@ public:
     /// True if the store has the given capability, for example `MyStore::has<Capability::snapshots>`.
     template <Capability one>
     static constexpr bool has =
-        std::conditional_t<(one < Capability::conditional_writes), Composition, Backend>::provides.has(one);
+        std::conditional_t<(one < Capability::conditional_writes && !(replicated && one == Capability::snapshots)),
+                           Composition, Backend>::provides.has(one);
 
     // ---- opening
 

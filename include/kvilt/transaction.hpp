@@ -45,13 +45,14 @@ template <class S>
 struct CanHoldTransactions {
     static_assert(!collections::is_transaction<S>,
                   "kvilt: transactions cannot be nested. Pass the open transaction to the code that needs one.");
-    static_assert(!S::template has<Capability::replicated>,
-                  "kvilt: a replicated store has no transactions, because it cannot write several keys atomically. Use "
-                  "a store without replication, or pass the context from fetch() to put().");
+    static_assert(!S::template has<Capability::replicated> || S::template has<Capability::transactions>,
+                  "kvilt: this ring has no transactions, because it cannot write several keys atomically. Use "
+                  "presets::Mirrored, or presets::DynamoDb for transactions within one partition key.");
     static_assert(!S::template has<Capability::evicting>,
                   "kvilt: a cache has no transactions, because it could evict entries that a transaction has read. Use "
                   "a different memtable.");
-    static_assert(S::template has<Capability::evicting> || S::template has<Capability::snapshots>,
+    static_assert(S::template has<Capability::evicting> || S::template has<Capability::replicated> ||
+                      S::template has<Capability::snapshots>,
                   "kvilt: this engine has no transactions, because it keeps no old versions. Keep related data in a "
                   "single value and update it with compare_and_set(), or use remote::Etcd.");
 };
@@ -79,13 +80,14 @@ class Transaction : CanHoldTransactions<S>, public Reads<Transaction<S>>, public
     using State = detail::TransactionState<Backend>;
 
 public:
-    /// True if the underlying store has the given capability.
+    /// True if the underlying store has the given capability. A transaction hides the replicas of a ring.
     template <Capability one>
-    static constexpr bool has = S::template has<one>;
-    /// The store's options for put().
-    using PutOptions = typename S::PutOptions;
-    /// The store's options for erase().
-    using EraseOptions = typename S::EraseOptions;
+    static constexpr bool has = one != Capability::replicated && S::template has<one>;
+    /// The store's options for put(), without the consistency level and the context of a ring.
+    using PutOptions =
+        std::conditional_t<S::template has<Capability::replicated>, ExpiringWriteOptions, typename S::PutOptions>;
+    /// The options of erase().
+    using EraseOptions = WriteOptions;
     /// The result of put() and erase().
     using PutResult = Result<void>;
 

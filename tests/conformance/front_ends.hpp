@@ -19,7 +19,13 @@ using Open = std::function<S()>;
 template <class S, class F>
 struct Fixture {
     using Store = S;
-    static constexpr kvilt::Capabilities provides = kvilt::detail::BackendIn<F>::provides;
+    using Capability = kvilt::Capability;
+    static constexpr kvilt::Capabilities declared = kvilt::detail::BackendIn<F>::provides;
+    // The suite commits keys of several partitions together.
+    static constexpr kvilt::Capabilities provides =
+        declared -
+        kvilt::Capabilities{Capability::batches, Capability::conditional_batches, Capability::transactions}.when(
+            declared.has(Capability::partition_commits));
     static constexpr bool writes = true;
     static constexpr bool is_store = false; // it can be moved and closed, and sees time pass
     static constexpr bool holds_collections = true;

@@ -56,7 +56,7 @@ inline constexpr Reason read_only{'a', "Snapshots and secondaries are read-only.
 inline constexpr Reason in_transaction{
     'b', "The transaction is already running. To sync its commit, pass `{.sync = true}` to `transact`."};
 inline constexpr Reason no_common_order{
-    'c', "A ring has no global commit order, so multi-key reads and writes are not atomic."};
+    'c', "These rings have no global commit order, so multi-key reads and writes are not atomic."};
 inline constexpr Reason no_arbiter{
     'd', "No single node orders a key's writes. To detect a concurrent write, put with the context from `fetch()`."};
 inline constexpr Reason one_key_at_a_time{
@@ -66,9 +66,8 @@ inline constexpr Reason client_of_keys{
 inline constexpr Reason hashed_servers{
     'h', "Redis hashes keys across servers and keeps no old versions. `apply` takes a `remote::TaggedBatch`."};
 inline constexpr Reason volatile_servers{'i', "Redis configures syncing per server, not per request."};
-inline constexpr Reason no_leader_condition{
-    'e',
-    "The leader orders writes but evaluates no conditions. To detect a concurrent write, use `conflict::Version`."};
+inline constexpr Reason one_partition{
+    'e', "Only [within one partition key](../guides/mirrored.md#transactions-on-a-partitioned-ring)."};
 
 // A front end lacks `operation` for this reason.
 struct Hole {

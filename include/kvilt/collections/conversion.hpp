@@ -40,8 +40,8 @@ struct Migration {
 /// supports upgrade(). As inside transact(), writing to a collection without `t.in()` fails with
 /// Errc::invalid_argument.
 ///
-/// Rings, Redis, DualStore and stores with unordered keys cannot migrate during `open()`. In these stores, `function`
-/// runs each time an old row is read, so it must be deterministic and thread-safe.
+/// Rings other than presets::Mirrored, Redis, DualStore and stores with unordered keys cannot migrate during `open()`.
+/// In these stores, `function` runs each time an old row is read, so it must be deterministic and thread-safe.
 ///
 /// The collection keeps a copy of `function`, so anything that it captures by reference must outlive all handles to the
 /// collection.
@@ -123,7 +123,8 @@ template <class S>
 inline constexpr bool rewrites_rows = CommitsRows<BackendOf<S>> && S::template has<Capability::ordered_keys>;
 template <class S>
 inline constexpr bool upgrades_atomically =
-    rewrites_rows<S> && Provides<BackendOf<S>, Capability::transactions> && !Provides<BackendOf<S>, Capability::remote>;
+    rewrites_rows<S> && Provides<BackendOf<S>, Capability::transactions> &&
+    !Provides<BackendOf<S>, Capability::remote> && !Provides<BackendOf<S>, Capability::partition_commits>;
 
 template <class Second, class Function, class Old>
 auto call_with(const Function& function, Old& old, [[maybe_unused]] void* transaction) {
@@ -218,6 +219,8 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     BackendOf<S>& backend = detail::BackendAccess::backend(store);
     Declaration& program = opening.program;
     program.maintains_indexes = CommitsRows<BackendOf<S>>;
+    constexpr bool is_partitioned = Provides<BackendOf<S>, Capability::partition_commits>;
+    program.has_local_indexes = is_partitioned;
     constexpr Capabilities shared{Capability::remote, Capability::fences};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
     (collections::add_function<Value, S>(program, functions), ...);
@@ -232,7 +235,8 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
             work.entries_of = Indexes::entries_of_encoded;
             if constexpr (Indexes::has_computed_keys) work.find_stale_index = find_stale_index<>;
         }
-        if constexpr (sizeof...(Functions) != 0) work.move_staged = move_staged_rows<>;
+        // A row and its staged form would be in different partitions.
+        if constexpr (sizeof...(Functions) != 0 && !is_partitioned) work.move_staged = move_staged_rows<>;
         if constexpr ((takes_transaction<Functions> || ...)) work.begin = UpgradeTransactionOf<S>::begin;
     } else if constexpr (rewrites_rows<S> && Provides<BackendOf<S>, Capability::type_erased>) {
         work.backend = &backend.any(); // needs no adapter, so reclaiming an interrupted upgrade costs little code

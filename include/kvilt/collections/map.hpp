@@ -175,7 +175,7 @@ public:
         return put_row(key, value, options);
     }
 
-    /// Atomically stores `value` under `key` unless the key already exists. Not available on a ring.
+    /// Atomically stores `value` under `key` unless the key already exists. A ring needs leaders for this.
     ///
     /// @return true if the value was stored; false if the key already exists.
     /// @retval Errc::invalid_argument The key is outside the range of `Key`.
@@ -195,7 +195,7 @@ public:
         });
     }
 
-    /// Atomically reads, modifies and writes back the value of `key`. Not available on a ring.
+    /// Atomically reads, modifies and writes back the value of `key`. A ring needs leaders for this.
     ///
     ///     links.update("k3x", [](Link& link) { ++link.hits; });
     ///
@@ -286,7 +286,8 @@ public:
         return erase_row(key, options);
     }
 
-    /// Removes the entries that a query selects: `links.erase(links.query().prefix("k3"))`. Not available on a ring.
+    /// Removes the entries that a query selects: `links.erase(links.query().prefix("k3"))`. A ring needs leaders for
+    /// this.
     ///
     /// A query without a limit is erased atomically with a range tombstone. The cost does not depend on the number of
     /// entries, and the space is reclaimed in the background. With a limit, the entries are
@@ -303,15 +304,17 @@ public:
                                      const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
-        KVILT_TRY(this->abort_on_error(collections::QueryEraser<S>(*backend_, *collection_).erase(entries, options)));
+        KVILT_TRY_ASSIGN(plain, collections::without_level(options));
+        KVILT_TRY(this->abort_on_error(collections::QueryEraser<S>(*backend_, *collection_).erase(entries, plain)));
         return this->honor_sync(options);
     }
 
     /// Atomically removes all entries, like erase() with a query that selects everything.
     ///
-    /// A ring instead scans the map and erases each entry with its siblings, by default on a quorum. That takes linear
-    /// time and is not atomic: entries written during the call may remain, and after an error you must call it again.
-    /// If an absent node may have the only copy of an entry, the call erases nothing and returns `Errc::unavailable`.
+    /// A ring other than presets::Mirrored instead scans the map and erases each entry with its siblings, by default on
+    /// a quorum. That takes linear time and is not atomic: entries written during the call may remain, and after an
+    /// error you must call it again. If an absent node may have the only copy of an entry, the call erases nothing and
+    /// returns `Errc::unavailable`.
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
@@ -319,15 +322,18 @@ public:
     ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        if constexpr (S::template has<Capability::replicated>)
+        if constexpr (S::template has<Capability::replicated> &&
+                      !Provides<collections::BackendOf<S>, Capability::range_erase>) {
             return this->clear_ring(options);
-        else
+        } else {
+            KVILT_TRY_ASSIGN(plain, collections::without_level(options));
             return this->write([&](const Definition& current) {
-                return collections::erase_rows<S>(*backend_, all_rows(), current.fence, options);
+                return collections::erase_rows<S>(*backend_, all_rows(), current.fence, plain);
             });
+        }
     }
 
-    /// Atomically removes `key` and returns its value. Not available on a ring.
+    /// Atomically removes `key` and returns its value. A ring needs leaders for this.
     ///
     /// If several threads take the same key at once, only one of them receives the value.
     ///
@@ -345,7 +351,7 @@ public:
     /// Removes and returns the entry with the smallest key, so that the map can serve as a queue.
     ///
     /// Each entry is returned to only one caller. A smaller key that another thread inserts during the call may be left
-    /// for the next call. Not available on a ring.
+    /// for the next call. A ring needs leaders for this.
     ///
     /// @return The removed entry, or an empty optional if the map is empty.
     /// @retval Errc::closed The store is closed.

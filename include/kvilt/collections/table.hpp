@@ -219,7 +219,7 @@ public:
         return put_row(row, options);
     }
 
-    /// Atomically inserts `row` unless a row with the same primary key exists. Not available on a ring.
+    /// Atomically inserts `row` unless a row with the same primary key exists. A ring needs leaders for this.
     ///
     /// @return true if the row was inserted; false if the key already exists.
     /// @retval Errc::exists The row would violate a unique index. An enclosing transaction can still commit.
@@ -246,7 +246,7 @@ public:
         return this->honor_sync(options, this->write_conditionally(attempt));
     }
 
-    /// Atomically reads, modifies and writes back a row, and updates the indexes. Not available on a ring.
+    /// Atomically reads, modifies and writes back a row, and updates the indexes. A ring needs leaders for this.
     ///
     ///     orders.update("ann", 7, [](Order& order) { order.cents += 5; });
     ///
@@ -335,7 +335,7 @@ public:
     ///
     /// If the table has no indexes and the query has no limit, this writes a range tombstone, and the cost does not
     /// depend on the number of rows. Otherwise the rows are erased in batches, or one at a time inside a transaction; a
-    /// row that another thread changes so that it no longer matches the query is kept. Not available on a ring.
+    /// row that another thread changes so that it no longer matches the query is kept. A ring needs leaders for this.
     ///
     /// @retval Errc::invalid_argument The query belongs to a different table, to a snapshot or to a different
     ///     transaction, or it has an invalid page token.
@@ -347,10 +347,12 @@ public:
     [[nodiscard]] Result<void> erase(const Query<Source, Entry, Keys, named>& rows, const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         collections::NeedsOneStore<S>();
+        KVILT_TRY_ASSIGN(plain, collections::without_level(options));
         KVILT_TRY(catch_up_sequence());
-        KVILT_TRY(
-            this->abort_on_error(collections::QueryEraser<S>(*backend_, *collection_)
-                                     .erase(rows, options, indexes(), [this](const Row& row) { return key_of(row); })));
+        KVILT_TRY(this->abort_on_error(
+            collections::QueryEraser<S>(*backend_, *collection_).erase(rows, plain, indexes(), [this](const Row& row) {
+                return key_of(row);
+            })));
         return this->honor_sync(options);
     }
 
@@ -365,17 +367,22 @@ public:
     ///     Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        if constexpr (S::template has<Capability::replicated>) {
+        if constexpr (S::template has<Capability::replicated> && !collections::CommitsRows<Backend>) {
             return this->clear_ring(options);
         } else {
+            if constexpr (S::template has<Capability::replicated> && !S::template has<Capability::range_erase>) {
+                KVILT_TRY_ASSIGN(current, collection_->writable());
+                if (!IndexSet::has_entries(*current)) return this->clear_ring(options);
+            }
+            KVILT_TRY_ASSIGN(plain, collections::without_level(options));
             KVILT_TRY(catch_up_sequence());
             KVILT_TRY(this->write(
-                [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, options); }));
+                [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, plain); }));
             return this->honor_sync(options);
         }
     }
 
-    /// Atomically removes a row and returns it. Not available on a ring.
+    /// Atomically removes a row and returns it. A ring needs leaders for this.
     ///
     /// If several threads take the same row at once, only one of them receives it.
     ///
@@ -609,7 +616,7 @@ public:
         return collections::visit_rows<Members, Row>(commit, {indexes().rows(), 2, collection_.get()}, visit);
     }
 
-    /// Reads the whole table and checks that the rows and indexes are consistent. Not available on a ring.
+    /// Reads the whole table and checks that the rows and indexes are consistent. A ring needs leaders for this.
     ///
     /// Every row must be stored under its own primary key and have its entries in each index, and no index may have
     /// extra entries.
@@ -664,9 +671,21 @@ private:
         static_assert(!indexed || Store::template has<Capability::ordered_keys>,
                       "kvilt: secondary indexes need ordered keys, and this store is unordered. Use memtable::Art or "
                       "remote::Etcd.");
-        static_assert(
-            !indexed || !Store::template has<Capability::replicated>,
-            "kvilt: tables on a ring cannot have indexes, because a ring cannot write several keys atomically.");
+        static_assert(!indexed || !collections::is_per_key_ring<Store>,
+                      "kvilt: tables on this ring cannot have indexes, because it cannot write several keys "
+                      "atomically. Use presets::Mirrored, or presets::DynamoDb for indexes within a partition key.");
+        if constexpr (Store::template has<Capability::partition_commits>) {
+            static_assert(Indexes::template are_local<partition>,
+                          "kvilt: a partitioned ring has only local indexes, so each index must start with the "
+                          "partition key, as in Index<&Order::customer, &Order::total>. For table-wide indexes, use "
+                          "presets::Mirrored.");
+            static_assert(!has_sequence, "kvilt: a partitioned ring has no AutoIncrement, because its sequence would "
+                                         "span all partition keys. Use random ids, or presets::Mirrored.");
+            if constexpr (Store::template has<Capability::embedded>)
+                static_assert(!indexed || !collections::BackendOf<Store>::Ring::Partition::Map::ordered,
+                              "kvilt: a ring with partition::Range cannot keep index entries with their rows. Use "
+                              "partition::Slots or partition::Ring, as presets::DynamoDb does.");
+        }
         static_cast<void>(collections::CanHoldCollections<Store>());
         static_assert(!indexed || Store::template has<Capability::replicated> ||
                           collections::CommitsRows<collections::BackendOf<Store>>,
@@ -753,7 +772,7 @@ private:
                         return true;
                     };
                     KVILT_TRY(indexes().change_row(*backend_, current, key, options, false, replace));
-                    return {};
+                    return collections::committed(*backend_, options);
                 }
             if constexpr (indexed)
                 std::unreachable();
@@ -815,7 +834,7 @@ private:
                     };
                     KVILT_TRY(this->honor_sync(options,
                                                indexes().change_row(*backend_, current, *key, options, true, remove)));
-                    return {};
+                    return collections::committed(*backend_, options);
                 }
             return collections::erase_value(*backend_, current, *key, options);
         });

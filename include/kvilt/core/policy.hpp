@@ -115,6 +115,8 @@ enum class Capability : std::uint8_t {
     tagged_batches,
     /// `put_over_same_tag()` replaces a row only if it has the same schema.
     schema_guard,
+    /// A batch or transaction may use only the keys of one partition key, as on a partitioned ring with leaders.
+    partition_commits,
     /// The number of capabilities. This is not itself a capability.
     count_
 };
@@ -161,7 +163,8 @@ constexpr std::string_view name_of(Capability capability) noexcept {
                                           "lists_keys",
                                           "pipelining",
                                           "tagged_batches",
-                                          "schema_guard"};
+                                          "schema_guard",
+                                          "partition_commits"};
     return names[static_cast<std::size_t>(capability)];
 }
 

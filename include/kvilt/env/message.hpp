@@ -9,8 +9,15 @@
 #include <kvilt/core/storage/record.hpp>
 
 #include <optional>
+#include <span>
 
 namespace kvilt {
+
+/// @cond
+namespace detail {
+struct Fence;
+} // namespace detail
+/// @endcond
 
 /// The operation that a Message requests.
 ///
@@ -155,11 +162,16 @@ struct Message {
     /// In a ring with leaders, whether a `read` or `read_page` found expired values. If the request was addressed to
     /// the leader, the reply carries the tombstones that have replaced them.
     bool found_expired = false;
+    /// Whether an `update` or `append_write` is a multi-key commit. Its `payload` then holds the records of a Batch,
+    /// and the `context` of an `update` holds the condition that the leader must check.
+    bool is_commit = false;
     std::optional<Errc> error{}; ///< Set in a reply if the request failed.
     Bytes key{};                 ///< The key that the request applies to.
     std::optional<Cell> cell{};  ///< The version of the key that is being written or returned.
     Bytes context{};             ///< Encoded metadata whose meaning depends on `kind`.
     Bytes payload{};             ///< Encoded data whose meaning depends on `kind`.
+    /// The schema versions that must be current when a leader orders an `update`. They exist only in this process.
+    std::span<const detail::Fence* const> fences{};
 
     /// Estimates the size of the message on the wire, in bytes.
     std::size_t bytes() const noexcept {

@@ -230,8 +230,9 @@ public:
     ///
     ///     for (auto [key, value] : store.scan(prefix("user/"))) ...
     ///
-    /// The scan sees a consistent snapshot taken at the time of this call, except on a ring, where each page of results
-    /// is read separately. Call `reverse()` on the result to iterate backwards.
+    /// The scan sees a consistent snapshot taken at the time of this call, except on a ring other than
+    /// presets::Mirrored, where each page of results is read separately. Call `reverse()` on the result to iterate
+    /// backwards.
     ///
     /// @tparam Key The type to decode keys as, if they were encoded with kvilt::key(). The default, Bytes, does not
     ///     copy.
@@ -299,9 +300,10 @@ public:
     /// @throws Exception With Errc::closed if the store is closed.
     [[nodiscard]] auto snapshot() const {
         using B = detail::BackendIn<Derived>;
-        static_assert(Provides<B, Capability::snapshots>,
-                      "kvilt: this store has no snapshots, because it is replicated or keeps no old versions. Keep "
-                      "related data in a single value, or use a different store.");
+        static_assert(
+            Provides<B, Capability::snapshots>,
+            "kvilt: this store has no snapshots, because its keys have no common commit order or it keeps no old "
+            "versions. Keep related data in a single value, or use a store such as Database or presets::Mirrored.");
         detail::BackendAccess::check(self(), detail::Access::read).value();
         if constexpr (Provides<B, Capability::snapshots>) return Snapshot<B>(detail::BackendAccess::ref(self()));
     }

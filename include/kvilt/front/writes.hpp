@@ -105,7 +105,7 @@ public:
         return write(key, NoValue(), Always(), options);
     }
 
-    /// Atomically stores `value` under `key` unless the key already exists. Not available on a ring.
+    /// Atomically stores `value` under `key` unless the key already exists. A ring needs leaders for this.
     ///
     /// Costs one point lookup, plus one write on success.
     ///
@@ -121,7 +121,7 @@ public:
         return write(key, value, Equals(), options);
     }
 
-    /// Atomically replaces the value of `key` if it currently equals `expected`. Not available on a ring.
+    /// Atomically replaces the value of `key` if it currently equals `expected`. A ring needs leaders for this.
     ///
     /// Values are compared by their encoded bytes, so if `expected` is a string, it matches a value of any type that
     /// has those bytes. The new value inherits the TTL of the old one unless `options` sets a new TTL.
@@ -194,9 +194,9 @@ public:
 
     /// Applies all writes in `batch` atomically, even across shards and even if the process crashes.
     ///
-    /// The batch is not modified and can be reused. Batches are not available on a ring, and Redis requires a
-    /// remote::TaggedBatch instead of a Batch. If adding a write to the batch failed earlier, apply() returns that
-    /// error and writes nothing.
+    /// The batch is not modified and can be reused. A ring needs leaders, and if it is partitioned, all keys must have
+    /// one partition key. Redis requires a remote::TaggedBatch instead of a Batch. If adding a write to the batch
+    /// failed earlier, apply() returns that error and writes nothing.
     ///
     /// @retval Errc::invalid_argument The batch exceeds 2 GiB, contains an oversized key or value or a reserved key, or
     ///     writes to a map or table of a different store.
@@ -211,7 +211,8 @@ public:
                        std::derived_from<AnyBatch, Batch> ? Capability::batches : Capability::tagged_batches > ;
         static_assert(commits,
                       "kvilt: this store cannot apply this batch atomically, because its keys may be on different "
-                      "nodes or servers. Write them one by one, or on Redis use a remote::TaggedBatch.");
+                      "nodes or servers. Write them one by one, use presets::Mirrored or presets::DynamoDb as the "
+                      "ring, or on Redis use a remote::TaggedBatch.");
         if constexpr (!commits)
             return {};
         else if constexpr (in_transaction())
@@ -232,8 +233,10 @@ public:
     ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
     [[nodiscard]] Result<void> erase_range(const Range& range, const WriteOptions& options = {}) {
         constexpr bool erases = Provides<detail::BackendIn<Derived>, Capability::range_erase>;
-        static_assert(erases, "kvilt: this store cannot erase a range of keys. That needs remote::Etcd, or table::Lsm "
-                              "or memtable::Art without replication. Erase the keys one by one instead.");
+        static_assert(
+            erases,
+            "kvilt: this store cannot erase a range of keys. That needs presets::Mirrored, remote::Etcd, or table::Lsm "
+            "or memtable::Art without replication. Erase the keys one by one instead.");
         KVILT_TRY(check_writable());
         if constexpr (!erases)
             return {};
@@ -280,8 +283,9 @@ private:
     [[gnu::always_inline]] auto write(Bytes key, const Value& value, Condition condition, const Options& options) {
         constexpr bool possible =
             std::same_as<Condition, Always> || Provides<detail::BackendIn<Derived>, Capability::conditional_writes>;
-        static_assert(possible, "kvilt: a replicated store has no conditional writes, because no single node checks "
-                                "every write to a key. Pass the context from fetch() to put(), or use remote::Etcd.");
+        static_assert(possible,
+                      "kvilt: this ring has no conditional writes. Pass the context from fetch() to put(), or use a "
+                      "ring with leaders and conflict::Overwrite, such as presets::Mirrored or presets::DynamoDb.");
         if constexpr (!possible)
             return Result<bool>();
         else if constexpr (in_transaction())

@@ -92,6 +92,8 @@ struct RedisSlots {
 
         /// Returns the hash slot of `key`, which matches the result of the Redis command `CLUSTER KEYSLOT`.
         ShardId shard_of(Bytes key) const noexcept { return detail::crc16(detail::hash_tag(key)) % slots; }
+        /// Returns the hash tag of `key`, or the whole key if it has none. A commit may use keys with one such tag.
+        static Bytes partition_key(Bytes key) noexcept { return detail::hash_tag(key); }
         /// Returns 16,384, because each slot is a shard.
         std::size_t shards() const noexcept { return slots; }
         /// Returns the configured nodes, or the default nodes if Options::nodes was empty.

@@ -54,6 +54,8 @@ struct Single {
         ShardId shard_of(Bytes) const noexcept { return 0; }
         /// Always returns 1.
         std::size_t shards() const noexcept { return 1; }
+        /// Returns the shard's share of the keys. With it, a ring can move the shard to other nodes.
+        std::vector<double> shard_sizes() const { return {1.0}; }
         /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
         /// Always returns node 0.

@@ -28,7 +28,7 @@ namespace kvilt {
 /// `Errc::closed`; those that do not return a `Result` throw the error as a kvilt::Exception.
 ///
 /// **Membership changes.** join(), leave(), remove(), replace(), set_capacity(), split() and continue_moves() compile
-/// only for rings that use partition::Ring, Slots or Range together with replication::Quorum or
+/// only for rings that use partition::Single, Ring, Slots or Range together with replication::Quorum or
 /// replication::LeaderFollower. With LeaderFollower, the ring must have at least three replicas and must not use
 /// `Ack::async`.
 ///
@@ -489,11 +489,11 @@ private:
     using Pass = typename Cluster::Gate::Pass; // holding a Pass blocks membership changes
 
     auto changes() const {
-        static_assert(
-            cluster::members_can_change<Ring>,
-            "kvilt: membership changes require partition::Ring, Slots or Range, and either replication::Quorum or "
-            "LeaderFollower<N> with N >= 3 and without Ack::async. Use these policies, or copy the data into "
-            "a new store with the nodes that you want.");
+        static_assert(cluster::members_can_change<Ring>,
+                      "kvilt: membership changes require partition::Single, Ring, Slots or Range, and either "
+                      "replication::Quorum or "
+                      "LeaderFollower<N> with N >= 3 and without Ack::async. Use these policies, or copy the data into "
+                      "a new store with the nodes that you want.");
         if constexpr (cluster::members_can_change<Ring>)
             return cluster::MemberChanges<Ring>(*cluster_);
         else

@@ -67,10 +67,22 @@ struct ClientBackend {
     using PutOptions = RingPutOptions<Conflict>;
     using EraseOptions = RingWriteOptions;
     using WriteResult = Result<WriteSummary>;
-    static constexpr Capabilities provides =
-        Cluster::provides -
-        Capabilities{Capability::ordered_keys, Capability::ordered_placement, Capability::sharded, Capability::syncs,
-                     Capability::tables,       Capability::embedded,          Capability::files};
+    static constexpr Capabilities provides = Cluster::provides - Capabilities{Capability::conditional_writes,
+                                                                              Capability::fences,
+                                                                              Capability::batches,
+                                                                              Capability::conditional_batches,
+                                                                              Capability::range_erase,
+                                                                              Capability::deadlines,
+                                                                              Capability::snapshots,
+                                                                              Capability::transactions,
+                                                                              Capability::partition_commits,
+                                                                              Capability::ordered_keys,
+                                                                              Capability::ordered_placement,
+                                                                              Capability::sharded,
+                                                                              Capability::syncs,
+                                                                              Capability::tables,
+                                                                              Capability::embedded,
+                                                                              Capability::files};
 
     static constexpr bool offers(ConsistencyLevel level) noexcept { return Cluster::offers(level); }
 

@@ -14,7 +14,7 @@ namespace kvilt {
 struct RingMetrics {
     /// The latency of every request, including failed ones, indexed by StoreCall.
     ///
-    /// Only `get`, `put`, `erase`, `scan_step` and `sync` occur. A `scan_step` is the request for one page of a shard.
+    /// `get_many` and `scan` do not occur. A `scan_step` is the request for one page of a shard.
     /// A call that makes several requests, such as `get_many()` or `update()`, counts once for each.
     std::array<Histogram, call_names.size()> calls{};
     /// The number of failed requests, indexed by Errc. A replica's error does not count if the request succeeded.

@@ -35,9 +35,26 @@ using Cassandra =
 ///
 /// Each key has three replicas, one of which is the leader that orders its writes. Reads are strongly consistent by
 /// default. For an eventually consistent read from a single replica, use `level::one`.
+///
+/// It has conditional writes, and batches, transactions and local secondary indexes within one partition key.
 using DynamoDb =
     Store<memtable::Art<threads::Many>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>,
           partition::Slots<>, replication::LeaderFollower<3>, conflict::Overwrite>;
+
+/// A Database on three disks, which survives the loss of any one of them.
+///
+///     kvilt::Database db = kvilt::presets::Mirrored::open("bank", {.partition = {.nodes = {
+///         {.directory = "/disk1/bank"}, {.directory = "/disk2/bank"}, {.directory = "/disk3/bank"}}}}).value();
+///
+/// All keys form one replica group, so its leader can order and validate every commit. The store therefore has
+/// transactions, snapshots, indexes and migrations, and converts to a Database; see cluster_of(). It has no change
+/// feed, checkpoints or bulk loads.
+///
+/// As in Database, an acknowledged write survives a process crash, and a synced write survives power loss together with
+/// all earlier ones. Either is on at least two disks. To sync every write, set `.log = {.sync = Sync::every_write}`.
+using Mirrored =
+    Store<memtable::Art<threads::Many>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>,
+          partition::Single, unsafe::volatile_replicas<replication::LeaderFollower<3>>, conflict::Overwrite>;
 
 /// A store modeled on Riak, with 64 fixed partitions, a sloppy quorum and dotted version vectors. Like Riak's Bitcask
 /// backend, it uses a log with an in-memory index instead of SSTables.
@@ -51,5 +68,28 @@ using RedisCluster = Store<memtable::Art<threads::Many>, log::Written, table::No
                            replication::LeaderFollower<2, Ack::async>, conflict::Overwrite>;
 
 } // namespace kvilt::presets
+
+namespace kvilt {
+
+/// Returns the ClusterAdmin of the ring that was moved into `database`, to read its health() or replace() a disk.
+///
+/// The handle has the same lifetime and thread safety as one from `Store::cluster()`.
+///
+/// @tparam S The type of the ring. It does not matter whether the ring was declared as Monitored.
+/// @retval Errc::invalid_argument The database holds another kind of store.
+/// @retval Errc::closed The database is closed.
+template <class S = presets::Mirrored, class Erased>
+    requires Provides<Erased, Capability::type_erased>
+[[nodiscard]] Result<decltype(std::declval<S&>().cluster())> cluster_of(Erased& database) {
+    using Cluster = detail::BackendIn<S>;
+    KVILT_TRY(detail::BackendAccess::check(database));
+    detail::BackendRef<Cluster> ring;
+    if (!detail::BackendAccess::backend(database).owner().share_ring(detail::type_identity_text<Cluster>(), &ring))
+        return failure(Errc::invalid_argument, "administer ring",
+                       "the database does not hold a ring of this type: pass its type, as in cluster_of<MyRing>(db)");
+    return ClusterAdmin<typename Cluster::Ring>(std::move(ring));
+}
+
+} // namespace kvilt
 
 #include <kvilt/detail/core/restore_macros.def>

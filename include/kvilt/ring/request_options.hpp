@@ -24,11 +24,14 @@ struct PutCheckOf<Conflict> {
     using type = typename Conflict::PutCheck;
 };
 
-// Converts put options to erase options, or the reverse. A backend must accept both types for both puts and erases.
+// Converts put options to erase options, or the reverse, or WriteOptions to either. A backend must accept both types
+// for both puts and erases.
 template <class Wanted, class Given>
 decltype(auto) as_ring_options(const Given& options) {
     if constexpr (std::is_same_v<Wanted, Given>)
         return (options);
+    else if constexpr (std::is_same_v<Given, WriteOptions>)
+        return Wanted{.sync = options.sync};
     else
         return Wanted{.context = options.context, .level = options.level, .sync = options.sync};
 }

@@ -1,4 +1,4 @@
-// expect: kvilt: a replicated store has no conditional writes
+// expect: kvilt: this ring has no conditional writes
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

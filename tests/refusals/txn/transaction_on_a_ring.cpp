@@ -1,4 +1,4 @@
-// expect: kvilt: a replicated store has no transactions
+// expect: kvilt: this ring has no transactions, because it cannot write several keys atomically. Use presets::Mirrored
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>
 #include <kvilt/transaction.hpp>

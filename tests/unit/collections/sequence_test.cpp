@@ -250,8 +250,7 @@ TEST_CASE("dropping a table erases its sequence") {
     InMemory store;
     Tickets::open(store, "tickets").value().insert({}).value();
     const auto has_sequence = [&] {
-        return collections::scan_all(detail::BackendAccess::backend(store), prefix(collections::sequence_key_prefix))
-            .next();
+        return collections::scan_all(detail::BackendAccess::backend(store), prefix(sequence_key_prefix)).next();
     };
     CHECK(has_sequence());
     CHECK(drop_table(store, "tickets").value());

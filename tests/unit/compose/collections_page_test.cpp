@@ -78,7 +78,8 @@ TEST_CASE("the collections page lists which map and table operations each store 
          parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::None>(), overwrite, expiring},
         {"sharded with any other partition policy", parts_of<Art, log::Mapped, Ring<>, replication::None>(), overwrite,
          expiring},
-        {"replicated", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write, last_write},
+        {"replicated without leaders", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write,
+         last_write},
         {"replicated with `conflict::Crdt`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), crdts, crdts,
          true},
     };

@@ -26,7 +26,8 @@ template <class F>
 void test_ring(const char* name, std::vector<conformance::Hole> holes) {
     using S = typename F::Store;
     for (const Operation one : {Operation::snapshot, Operation::apply, Operation::erase_range, Operation::transact})
-        holes.push_back({one, conformance::no_common_order});
+        if (std::none_of(holes.begin(), holes.end(), [&](const auto& hole) { return hole.operation == one; }))
+            holes.push_back({one, conformance::no_common_order});
     MemoryWorld world;
     int number = 0;
     const auto open = [&] { return S::open(std::to_string(++number), ring::small<S>(3), world.environment()).value(); };
@@ -48,8 +49,9 @@ TEST_CASE("a ring with vector clocks passes the conformance suite") {
 }
 
 TEST_CASE("a leader-based ring passes the conformance suite") {
-    test_ring<conformance::OfStore<ring::Leaders>>("`Store`: ring, leaders",
-                                                   {{Operation::compare_and_set, conformance::no_leader_condition}});
+    test_ring<conformance::OfStore<ring::Leaders>>(
+        "`Store`: ring, leaders",
+        {{Operation::apply, conformance::one_partition}, {Operation::transact, conformance::one_partition}});
 }
 
 TEST_CASE("a client and a session pass the conformance suite") {

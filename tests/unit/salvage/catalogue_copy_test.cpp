@@ -83,7 +83,7 @@ struct Machine {
             const std::string path = directory + "/" + name;
             const std::string bytes = world.contents(path).value();
             for (const std::string& key :
-                 {entry("drafts"), entry("issues"), entry("texts"), std::string(collections::sequence_key_prefix)}) {
+                 {entry("drafts"), entry("issues"), entry("texts"), std::string(sequence_key_prefix)}) {
                 const std::size_t at = kind == "log-" ? bytes.rfind(key) : bytes.find(key);
                 if (at == bytes.npos) continue;
                 world.flip(path, at, 1).value();

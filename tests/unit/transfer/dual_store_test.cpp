@@ -460,7 +460,7 @@ TEST_CASE("a table with an index cannot be copied to a ring") {
     Ring ring = open_ring(world);
     const auto refused = copy(sorted, ring);
     REQUIRE(error_of(refused) == Errc::incompatible);
-    CHECK(refused.error().subject.starts_with("a ring cannot hold the table orders"));
+    CHECK(refused.error().subject.starts_with("this ring cannot hold the table orders"));
     CHECK(!collections::scan_all(kvilt::detail::BackendAccess::backend(ring), all()).next()); // nothing was written
 }
 

@@ -11,7 +11,7 @@ template <class B>
 std::int64_t clock_shift([[maybe_unused]] B& backend) {
     if constexpr (Provides<B, Capability::type_erased>)
         return backend.owner().clock_shift();
-    else if constexpr (Provides<B, Capability::embedded, Capability::deadlines>)
+    else if constexpr (Provides<B, Capability::embedded, Capability::deadlines> && !Provides<B, Capability::replicated>)
         return backend.engine_at(0).clock_shift();
     else
         return 0;

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/database/any_backend.hpp>
 #include <kvilt/detail/engine/backup_files.hpp>
 #include <kvilt/detail/engine/store_copies.hpp>
 #include <kvilt/detail/ring/membership/members_file.hpp>
@@ -14,6 +15,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <tuple>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -30,6 +32,7 @@ namespace kvilt::cluster {
 // The location of each node within a backup.
 struct BackupPlaces {
     std::vector<std::string> directories{}; // each ends with a slash
+    std::vector<NodeId> left_out{};         // the nodes that are down or cannot be read
     // The name and contents of the members file, which exists only if the ring's membership has ever changed. The file
     // puts the directory of every node under the store's directory.
     std::string members_name{};
@@ -68,7 +71,7 @@ public:
             auto& node_slot = cluster.node_slot(NodeId{number});
             auto guard = std::make_unique<Guard>(node_slot.in_flight());
             if (!*guard || node_slot.is_congested() || NodeId{number} == left_out) {
-                down_.push_back(NodeId{number});
+                places_.left_out.push_back(NodeId{number});
                 continue;
             }
             guards_.push_back(std::move(guard));
@@ -88,7 +91,6 @@ public:
         return {root, engine::pin_live_files(engines_)};
     }
     const BackupPlaces& places() const noexcept { return places_; }
-    const std::vector<NodeId>& down() const noexcept { return down_; }
 
 private:
     using Guard = typename std::remove_reference_t<decltype(std::declval<Cluster&>().node_slot({}))>::CallGuard;
@@ -96,7 +98,6 @@ private:
     std::vector<std::unique_ptr<Guard>> guards_{};
     std::vector<Engine*> engines_{};
     BackupPlaces places_{};
-    std::vector<NodeId> down_{};
 };
 
 // Call after a backup has failed. Returns the one node that cannot be read, if the others can make up for it, and
@@ -119,6 +120,54 @@ NodeId find_unreadable_node(Cluster& cluster) {
     }
     return unreadable.size() == 1 && cluster.placement().copies() > 1 ? unreadable.front() : no_node;
 }
+
+// Presents the files of a ring's running nodes to a backup.
+template <class Cluster>
+class RingBackup {
+public:
+    explicit RingBackup(Cluster& ring) noexcept : ring_(ring) {}
+
+    // Calls write() a second time, without that node, if a single node turns out to be unreadable.
+    Result<void> run(WriteBackup write) {
+        Result<void> written = run_without(no_node, write);
+        if (written ||
+            (written.error() != Errc::io && written.error() != Errc::not_found && written.error() != Errc::corruption))
+            return written;
+        const NodeId unreadable = cluster::find_unreadable_node(ring_);
+        return unreadable == no_node ? written : run_without(unreadable, write);
+    }
+
+private:
+    Result<void> run_without(NodeId left_out, WriteBackup write) {
+        if constexpr (!Cluster::Ring::P::durable) KVILT_TRY(ring_.flush());
+        const auto impatience = ring_.nodes().impatience();
+        // These locks prevent shard moves and tombstone purges until the backup has pinned its files.
+        std::unique_lock members(ring_.upkeep().members_mutex);
+        std::unique_lock others(ring_.operator_mutex());
+        const OpenNodes nodes(ring_, left_out);
+        if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
+        const auto& root = ring_.opener().root();
+        engine::StoreFiles files{.root = &ring_.disk()};
+        for (const auto* const one : nodes.engines()) files.engines.push_back(&one->disk());
+        files.pin = [&] { // the first write with a TTL changes the ring's manifest
+            const std::tuple held(std::move(members), std::move(others),
+                                  std::unique_lock(ring_.ttl_state().manifest_mutex()));
+            return nodes.pin(*root.manifest());
+        };
+        const auto permissions = root.permissions();
+        BackupPlaces places = nodes.places();
+        places.root = {{.directory = root.path()},
+                       permissions ? *permissions : nodes.engines().back()->disk().permissions()};
+        (void)root.with_time_limit([&](const Environment& environment) -> Result<void> {
+            KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*environment.files, root.path()));
+            places.root->source = std::move(source);
+            return {};
+        });
+        return write(files, places);
+    }
+
+    Cluster& ring_;
+};
 
 // Returns the identity of the ring or node that was backed up to `place`, which ends with a slash.
 inline std::optional<std::uint64_t> backed_up_identity(FileSystem& files, const std::string& place) {

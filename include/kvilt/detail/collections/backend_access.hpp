@@ -27,9 +27,14 @@ inline constexpr bool ordered =
 template <class S>
 inline constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
 
-// Whether the backend supports conditional multi-key commits. Rings, Redis and DualStore do not.
+// Whether the backend supports conditional multi-key commits. Leaderless rings, Redis and DualStore do not.
 template <class Backend>
 concept CommitsRows = Provides<Backend, Capability::conditional_batches>;
+
+// Whether this is a ring that cannot check a condition when it writes.
+template <class Store>
+inline constexpr bool is_per_key_ring =
+    Store::template has<Capability::replicated> && !Store::template has<Capability::conditional_writes>;
 
 // Whether this is the backend of a transaction, which buffers all writes until it commits.
 template <class Backend>
@@ -84,15 +89,34 @@ consteval bool needs_order() {
     return all;
 }
 
-// Instantiated by read-modify-write and multi-row operations, which a ring does not support.
+// Instantiated by read-modify-write and multi-row operations, which only rings with leaders support.
 template <class S>
 struct NeedsOneStore {
     static_assert(
-        !S::template has<Capability::replicated>,
-        "kvilt: this operation needs compare-and-set or a multi-key commit, which a ring does not support: use "
-        "update(key, merge, change) with vector clocks, put() with the context from fetch(), or a store without "
-        "replication.");
+        !is_per_key_ring<S>,
+        "kvilt: this operation needs compare-and-set or a multi-key commit, which this ring does not support: use "
+        "update(key, merge, change) with vector clocks, put() with the context from fetch(), or a ring such as "
+        "presets::Mirrored or presets::DynamoDb.");
 };
+
+// Returns the result of a put or erase that has been made as a commit.
+template <class Backend, class Options>
+typename Backend::WriteResult committed([[maybe_unused]] const Backend& backend,
+                                        [[maybe_unused]] const Options& options) {
+    if constexpr (Provides<Backend, Capability::replicated, Capability::conditional_batches>)
+        return backend.summary_of(options.level);
+    else
+        return {};
+}
+
+// Returns the options of an erase of many rows, which has neither a consistency level nor a context.
+template <class Options>
+Result<WriteOptions> without_level(const Options& options) {
+    if constexpr (std::same_as<decltype(options.level), ConsistencyLevel>)
+        if (options.level != ConsistencyLevel::standard || !options.context.empty())
+            return failure(Errc::invalid_argument, "erase rows", "this call takes no level and no context: omit them");
+    return WriteOptions{.sync = options.sync};
+}
 
 } // namespace collections
 

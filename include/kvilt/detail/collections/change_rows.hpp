@@ -46,6 +46,7 @@ Result<std::uint64_t> change_rows([[maybe_unused]] Backend& backend, [[maybe_unu
     if constexpr (CommitsRows<Backend> && !InTransaction<Backend> && !Provides<Backend, Capability::remote>) {
         const Capabilities actual = detail::actual_capabilities(backend);
         const bool batches = actual.has(Capability::conditional_batches) && !actual.has(Capability::remote) &&
+                             !actual.has(Capability::partition_commits) &&
                              current.entry.upgrader.empty(); // see RowCommit::erase_entry()
         for (std::size_t rows_max = keys.size(); batches && !keys.empty() && current.fence.holds();) {
             std::span<const std::string> some = keys.first(rows_max < keys.size() ? rows_max : keys.size());

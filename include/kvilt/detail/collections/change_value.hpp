@@ -80,7 +80,7 @@ template <class S, class Options>
         KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, plain, options));
         if (written) return {};
     }
-    if constexpr (S::template has<Capability::replicated>) {
+    if constexpr (is_per_key_ring<S>) {
         if constexpr (!S::template has<Capability::total_order>)
             if (options.context.empty()) // adds a sibling and replaces nothing
                 return backend.write(key, plain, Always(), options);
@@ -94,7 +94,7 @@ template <class S, class Options>
             KVILT_TRY_ASSIGN(stored, collections::read_replaced(backend, collection, current, key));
             KVILT_TRY_ASSIGN(row, current.keep_unknown_fields(std::string(plain), stored));
             KVILT_TRY_ASSIGN(written, collections::swap_value(backend, current, key, stored, Bytes(row), options));
-            if (written) return {};
+            if (written) return collections::committed(backend, options);
         }
     }
 }

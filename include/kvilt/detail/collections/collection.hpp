@@ -47,8 +47,8 @@ class SchemaHistory;
 //      and user-encoded values have no tag). A reader that finds an unknown tag reloads the entry.
 //   3. A write carries the fence of the Definition that it was prepared for. If the entry has changed, the write fails
 //      with Errc::conflict, and Collection::write() retries it with the new Definition. etcd compares the entry inside
-//      the transaction; local engines compare an in-memory generation (CollectionsInUse). Redis and rings have no
-//      fences, but they have no indexes or upgrades either.
+//      the transaction; local engines compare an in-memory generation (CollectionsInUse). Redis and leaderless rings
+//      have no fences, but they have no indexes or upgrades either.
 //   4. A thread that reads a newer entry raises the in-memory generation before it writes a row for that entry.
 //   5. A write preserves the fields and maintains the indexes that the program does not declare. If it cannot, it fails
 //      with Errc::incompatible.
@@ -300,9 +300,10 @@ Result<Value> decode_row(const Collection& collection, Bytes key, Bytes stored) 
     return decode_value<Value>(upgraded);
 }
 
-// Rings and Redis cannot drop collections.
+// Stores without fences do not notice that a collection has been dropped.
 template <class Backend>
-concept MayLoseCollections = !Provides<Backend, Capability::replicated> && !Provides<Backend, Capability::lists_keys>;
+concept MayLoseCollections = (!Provides<Backend, Capability::replicated> || Provides<Backend, Capability::fences>) &&
+                             !Provides<Backend, Capability::lists_keys>;
 
 template <class Backend>
 [[gnu::always_inline]] inline bool surely_exists(const Collection& collection, ReadAtOf<Backend> at) noexcept {

@@ -144,7 +144,7 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
         KVILT_ASSERT(found != nullptr && found->state == IndexState::readable); // or queries would miss rows
         indexes_.push_back(*found);
     }
-    for (const CatalogueIndex& index : indexes_) index_prefixes_.push_back(row_prefix(index.number, table_marker));
+    for (const CatalogueIndex& index : indexes_) index_prefixes_.push_back(entries_of_index(stored.entry, index));
     unrecorded_ = declare(stored.entry, *program_) != stored.entry;
     may_have_predecessor_ = stored.entry.number != derive_number({.name = stored.entry.name}, "rows");
     opened_generation_ = stored.entry.generation;
@@ -315,8 +315,8 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
                                ", which this program cannot maintain: declare it, or destroy the handles that use it");
         KVILT_TRY_ASSIGN(members, typed::SchemaTree::parse(index.members));
         if (members.root().type->parts.empty()) return damaged_catalogue();
-        next.unknown_indexes.push_back({index, row_prefix(index.number, table_marker),
-                                        std::make_shared<const typed::SchemaTree>(std::move(members))});
+        next.unknown_indexes.push_back(
+            {index, entries_of_index(entry, index), std::make_shared<const typed::SchemaTree>(std::move(members))});
     }
     next.has_unknown_sequence = !program_->has_sequence && program_->maintains_indexes && has_sequence_note(entry);
     next.has_unknown_entries = next.has_unknown_sequence || !next.unknown_indexes.empty();

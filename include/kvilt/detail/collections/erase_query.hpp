@@ -31,8 +31,9 @@ public:
                 batch.add({.key = key, .cell = {.kind = Kind::tombstone}});
                 return Result<void>();
             };
-            return collections::change_rows(backend_, current, keys, add, [&](const std::string& key) {
-                return collections::erase_value(backend_, current, key, WriteOptions());
+            return collections::change_rows(backend_, current, keys, add, [&](const std::string& key) -> Result<void> {
+                KVILT_TRY(collections::erase_value(backend_, current, key, WriteOptions()));
+                return {};
             });
         };
         const auto row_key = [](Bytes key, Bytes) { return Result<std::string>(key); };
@@ -84,7 +85,7 @@ private:
         // The caller syncs once, after all commits. A store that cannot sync must say so before the first one.
         if constexpr (!Provides<Backend, Capability::syncs>)
             if (options.sync) KVILT_TRY(detail::sync_unwritten(backend_, collection_.rows()));
-        if constexpr (!indexed) {
+        if constexpr (!indexed && !Provides<Backend, Capability::partition_commits>) {
             KVILT_TRY_ASSIGN(erased, collection_.write([&](const Definition& current) -> Result<bool> {
                 if (query.rows_max_ != query.no_limit || !current.unknown_indexes.empty()) return false;
                 KVILT_TRY(erase_range(query, selected, current.fence, options));

@@ -45,10 +45,11 @@ Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows
 }
 
 // Erases a bounded range that no collection uses any more, with a range tombstone if possible. A store's first range
-// tombstone changes its manifest, which a full disk may not allow.
+// tombstone changes its manifest, which a full disk may not allow. A ring would collect all keys in one commit.
 template <class Backend>
 Result<void> erase_unused(Backend& backend, const Range& keys) {
-    if (detail::actual_capabilities(backend).has(Capability::range_erase)) {
+    if (const Capabilities actual = detail::actual_capabilities(backend);
+        actual.has(Capability::range_erase) && !actual.has(Capability::replicated)) {
         Batch range;
         add_range_tombstone(range, keys);
         Result<void> erased = backend.erase_ranges(range, {});

@@ -115,7 +115,7 @@ public:
                     KVILT_TRY_ASSIGN(raised, sequence.raise(commit, key));
                     if (needs_new_id && !raised) return false;
                 }
-            KVILT_TRY_ASSIGN(written, commit.commit({.sync = options.sync}));
+            KVILT_TRY_ASSIGN(written, commit.commit(options));
             if (written) return true;
         }
     }
@@ -151,9 +151,11 @@ public:
     // Erases all rows and index entries. `S` is the store type.
     template <class S, class Backend>
     Result<void> clear(Backend& backend, const Definition& current, const WriteOptions& options) const {
-        if (!has_entries(current))
-            return collections::erase_rows<S>(backend, kvilt::prefix(rows()), current.fence, options);
-        if constexpr (InTransaction<Backend>) {
+        constexpr bool erases_ranges = !Provides<Backend, Capability::partition_commits>;
+        if constexpr (erases_ranges)
+            if (!has_entries(current))
+                return collections::erase_rows<S>(backend, kvilt::prefix(rows()), current.fence, options);
+        if constexpr (InTransaction<Backend> || !erases_ranges) {
             const auto erase = [](std::optional<Row>& row) { return std::exchange(row, std::nullopt).has_value(); };
             return collections::visit_keys(backend, rows(), every_row, [&](const std::string& key) -> Result<void> {
                 KVILT_TRY(change_row(backend, current, key, options, true, erase));
@@ -164,7 +166,7 @@ public:
             batch.require(current.fence);
             add_range_tombstone(batch, kvilt::prefix(rows()));
             for (const CatalogueIndex& index : current.entry.indexes)
-                add_range_tombstone(batch, kvilt::prefix(row_prefix(index.number, table_marker)));
+                add_range_tombstone(batch, kvilt::prefix(entries_of_index(current.entry, index)));
             return backend.erase_ranges(batch, options);
         }
     }

@@ -79,7 +79,7 @@ protected:
     template <class Key>
     Result<bool> has_row(const std::optional<Key>& key) const {
         if (!key) return false;
-        if constexpr (S::template has<Capability::replicated>) {
+        if constexpr (is_per_key_ring<S>) {
             Result<bool> found = backend_->read(*key, at_.at(), [](const Record&) {});
             if (!found && found.error() == Errc::siblings) found = true;
             return found;
@@ -221,7 +221,7 @@ protected:
         }
     }
 
-    // Implements clear() on a ring.
+    // Implements clear() on a ring that cannot erase a range.
     Result<void> clear_ring(const typename Traits::EraseOptions& options) {
         static_assert(Provides<BackendOf<S>, Capability::embedded>,
                       "kvilt: a DualStore cannot clear a map or table, so clear it in both of its stores.");
@@ -236,9 +236,10 @@ protected:
     Result<std::uint64_t> migrate_rows() {
         KVILT_TRY(check_write());
         static_assert(!is_transaction<S>, "kvilt: migrate() makes many commits, so call it outside a transaction.");
-        static_assert(!S::template has<Capability::replicated>,
-                      "kvilt: a ring cannot migrate all rows at once, because it has no compare-and-set. Each row is "
-                      "converted the next time it is written.");
+        static_assert(
+            !is_per_key_ring<S>,
+            "kvilt: this ring cannot migrate all rows at once, because it has no compare-and-set. Each row is "
+            "converted the next time it is written.");
         static_assert(S::template has<Capability::ordered_keys>,
                       "kvilt: the keys of this store are unordered, so it cannot find the rows of a single collection. "
                       "Use memtable::Art or remote::Etcd.");

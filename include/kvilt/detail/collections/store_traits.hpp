@@ -33,6 +33,7 @@ struct AtNewest {
 template <class Backend>
 struct AtLevel {
     ReadAtOf<Backend> at() const noexcept { return {.level = level}; }
+    static auto pin(const Backend& backend) { return SnapshotGuard<Backend>(backend); } // stronger than any level
     ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
@@ -74,7 +75,7 @@ using BackendOf = typename StoreTraits<S>::Backend;
 template <class S>
 struct SnapshotOf {
     template <Capability one>
-    static constexpr bool has = S::template has<one>;
+    static constexpr bool has = one != Capability::replicated && S::template has<one>;
 };
 template <class S>
 struct StoreTraits<SnapshotOf<S>> : StoreTraits<S> {

@@ -74,6 +74,10 @@ struct IndexList {
     using TableOf = std::conditional_t<std::is_same_v<S, Database>, TableWith<Row, Key>, TableWith<Row, Key, S>>;
 
     // `Wanted` is an index on the fields that the query names.
+    // Whether each index starts with the field `partition`.
+    template <auto partition>
+    static constexpr bool are_local = (Indexes::template begins_with<Index<partition>>() && ...);
+
     template <class Wanted>
     static consteval IndexChoice choose(std::size_t values) {
         IndexChoice choice{.fields = Wanted::size, .values = values};

@@ -21,6 +21,17 @@ inline constexpr Bytes map_catalogue_key("\xffkvilt:m\0", 9);
 // The keys of table rows start with the same bytes, followed by the table's number.
 inline constexpr Bytes table_marker = map_catalogue_key;
 
+// The entries of a local index start with these bytes and the index's 8-byte number. They continue like the key of
+// their row, up to the end of its partition key, and that part places them.
+inline constexpr Bytes local_index_marker("\xffkvilt:m\0\xf9\0", 11);
+inline constexpr std::size_t local_index_prefix_bytes = local_index_marker.size() + 8;
+
+// Removes the prefix of a local index, if the key has one.
+inline Bytes without_local_index(Bytes key) noexcept {
+    if (key.size() < local_index_prefix_bytes || !key.starts_with(local_index_marker)) return key;
+    return key.substr(local_index_prefix_bytes);
+}
+
 // The first-byte test rules out almost every key.
 [[gnu::always_inline]] inline bool is_row_key(Bytes key) noexcept {
     return !key.empty() && key.front() == row_marker.front() && key.starts_with(row_marker);
@@ -31,6 +42,9 @@ inline constexpr Bytes table_marker = map_catalogue_key;
 inline bool is_in_catalogue(Bytes key) noexcept {
     return key == map_catalogue_key || key.starts_with(Bytes("\xffkvilt:m\0\xf8\0", 11));
 }
+
+// The start of the catalogue keys that hold the id sequences of tables.
+inline constexpr Bytes sequence_key_prefix("\xffkvilt:m\0\xf8\0s", 12);
 
 // Whether a put is a small change to the catalogue. A full store accepts it like an erase, because dropping a
 // collection starts with one.
@@ -54,7 +68,7 @@ inline std::size_t load_placed_bytes(Bytes key) noexcept {
 
 [[gnu::noinline]] inline Bytes placed_part_of_row(Bytes key) noexcept {
     if (key.size() < table_marker.size() + 2 || !key.starts_with(table_marker)) return key;
-    return key.substr(0, load_placed_bytes(key));
+    return without_local_index(key.substr(0, load_placed_bytes(key)));
 }
 
 // Returns the part of a key that the partition policy sees.

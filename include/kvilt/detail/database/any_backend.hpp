@@ -6,11 +6,14 @@
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/catalogue_place.hpp>
 #include <kvilt/detail/backend/write_count.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 
+#include <cstdlib>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <type_traits>
 
 namespace kvilt {
@@ -24,7 +27,20 @@ class AnyLoad;
 struct StoreFiles;
 } // namespace kvilt::engine
 
+namespace kvilt::cluster { // see detail/backup/backup_nodes.hpp
+struct BackupPlaces;
+using WriteBackup = kvilt::detail::FunctionRef<Result<void>(const engine::StoreFiles&, const BackupPlaces&)>;
+template <class Cluster>
+class RingBackup;
+} // namespace kvilt::cluster
+
 namespace kvilt::detail {
+
+// Identifies a type across shared libraries, and without RTTI.
+template <class T>
+std::string_view type_identity_text() noexcept {
+    return __PRETTY_FUNCTION__;
+}
 
 // A non-owning reference to a callable, valid for one call. Fits in two registers.
 template <class... Arguments>
@@ -138,6 +154,10 @@ public:
     virtual Result<void> begin_load(bool direct_io, std::unique_ptr<engine::AnyLoad>& load) = 0;
     virtual Result<void> open_history(std::unique_ptr<engine::AnyHistory>& history) = 0;
     virtual Result<void> read_metrics(Metrics& metrics) const = 0;
+
+    // These two are for rings. The second sets a BackendRef if the backend has the type that `type` identifies.
+    virtual Result<void> back_up_nodes(cluster::WriteBackup) { std::abort(); }
+    virtual bool share_ring([[maybe_unused]] std::string_view type, [[maybe_unused]] void* ref) { return false; }
 
     virtual Result<void> check_may_close() const = 0;
     virtual void stop_events() noexcept = 0;

@@ -281,8 +281,19 @@ public:
     Result<void> describe_files([[maybe_unused]] engine::StoreFiles& files) override {
         if constexpr (reaches_engines) return EachEngine<B>(backend_).describe_files(files);
         return failure(Errc::invalid_argument, "back up",
-                       "the database wraps a remote or replicated store: pass a ring itself to Backups::add(), and "
-                       "copy() a remote store");
+                       "the database wraps a remote store: use the server's own backups, or copy() the store");
+    }
+    Result<void> back_up_nodes([[maybe_unused]] cluster::WriteBackup write) override {
+        if constexpr (Provides<B, Capability::replicated> && forwards<Capability::syncs> &&
+                      forwards<Capability::durable>)
+            return cluster::RingBackup<B>(backend_).run(write);
+        std::abort();
+    }
+    bool share_ring([[maybe_unused]] std::string_view type, [[maybe_unused]] void* ref) override {
+        if constexpr (Provides<B, Capability::replicated>)
+            if (type == detail::type_identity_text<B>())
+                return *static_cast<BackendRef<B>*>(ref) = BackendAccess::ref(store_), true;
+        return false;
     }
     Result<void> begin_load([[maybe_unused]] bool direct_io,
                             [[maybe_unused]] std::unique_ptr<engine::AnyLoad>& load) override {
@@ -294,12 +305,16 @@ public:
     Result<void> open_history([[maybe_unused]] std::unique_ptr<engine::AnyHistory>& history) override {
         if constexpr (reaches_engines)
             if constexpr (EachEngine<B>::has_history) return EachEngine<B>(backend_).open_history(history);
-        return failure(Errc::invalid_argument, "subscribe",
-                       "the database wraps a store without a local change feed: use Database::open() with "
-                       "{.change_feed = true}, or give the store log::WithHistory");
+        return failure(
+            Errc::invalid_argument, "subscribe",
+            Provides<B, Capability::replicated>
+                ? "a ring has no change feed: record the changes in a table, in the transaction that makes them"
+                : "the database wraps a store without a local change feed: use Database::open() with "
+                  "{.change_feed = true}, or give the store log::WithHistory");
     }
     Result<void> read_metrics([[maybe_unused]] Metrics& metrics) const override {
-        if constexpr (Provides<B, Capability::monitored>) return backend_.read_metrics(metrics);
+        if constexpr (Provides<B, Capability::monitored> || Provides<B, Capability::replicated, Capability::embedded>)
+            return backend_.read_metrics(metrics);
         return failure(Errc::invalid_argument, "read metrics",
                        "the database wraps a store without a monitor: use Database::open() with {.metrics = true}, "
                        "declare the store as kvilt::Monitored<S>, or call stats()");

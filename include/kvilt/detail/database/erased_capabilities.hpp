@@ -8,9 +8,9 @@ namespace kvilt::detail {
 
 // These capabilities change a backend's types or operations in ways that AnyBackend cannot express.
 inline constexpr Capabilities never_erased{
-    Capability::replicated,     Capability::siblings,       Capability::consistency_levels,
-    Capability::in_transaction, Capability::monitored,      Capability::lists_keys,
-    Capability::pipelining,     Capability::tagged_batches, Capability::schema_guard};
+    Capability::replicated,   Capability::siblings,         Capability::consistency_levels, Capability::in_transaction,
+    Capability::monitored,    Capability::lists_keys,       Capability::pipelining,         Capability::tagged_batches,
+    Capability::schema_guard, Capability::partition_commits};
 
 // The capabilities that index builds, migrations and drops use, if the store has them.
 inline constexpr Capabilities row_work_capabilities{
@@ -66,9 +66,9 @@ struct StoreLacks {
     static_assert(missing != Capability::ordered_placement,
                   "kvilt: this database needs scans across shards, so use partition::Range or ScatterGather in the "
                   "store, or a BasicDatabase without Capability::ordered_placement.");
-    static_assert(missing != Capability::snapshots,
-                  "kvilt: this database needs snapshots, which rings, caches and Redis lack, so use a BasicDatabase "
-                  "without Capability::snapshots and Capability::transactions.");
+    static_assert(missing != Capability::snapshots, "kvilt: this database needs snapshots, which caches, Redis and "
+                                                    "rings other than presets::Mirrored lack, so use a BasicDatabase "
+                                                    "without Capability::snapshots and Capability::transactions.");
     static_assert(missing != Capability::durable && missing != Capability::syncs,
                   "kvilt: this database needs a write-ahead log, so add log::Mapped to the store, or use a "
                   "BasicDatabase without Capability::durable and Capability::syncs.");

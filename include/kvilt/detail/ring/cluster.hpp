@@ -8,6 +8,7 @@
 #include <kvilt/detail/ring/client/engine_calls.hpp>
 #include <kvilt/detail/ring/client/metadata_levels.hpp>
 #include <kvilt/detail/ring/cluster_scan.hpp>
+#include <kvilt/detail/ring/commit/ring_committer.hpp>
 #include <kvilt/detail/ring/key_context.hpp>
 #include <kvilt/detail/ring/load_meter.hpp>
 #include <kvilt/detail/ring/membership/member_table_updater.hpp>
@@ -67,18 +68,25 @@ public:
 
     // ---- The Backend interface. The store's own coordinator, called the front, runs these requests.
 
-    using ReadPoint = NoReadPoint;
+    using ReadPoint = typename ClusterScan<Ring>::ReadPoint;
     using PutOptions = RingPutOptions<C>;
     using EraseOptions = RingWriteOptions;
     using WriteResult = Result<WriteSummary>;
     using ScanCursor = ClusterScan<Ring>;
     using ShardCursor = ScanCursor;
-    // There is no global commit order, so the ring has no snapshots even though its memtables do.
+    using Transaction = kvilt::detail::TransactionBackend<Cluster>;
+    using Committer = RingCommitter<Ring>;
+    // Only a ring with one group has a global commit order. Others have no snapshots, even though their memtables do.
     static constexpr Capabilities provides =
         (P::MemTable::provides - Capabilities{Capability::snapshots}) | P::LogKind::provides | P::Table::provides |
         Ring::Partition::provides | Ring::Replication::provides | C::provides |
         Capabilities{Capability::consistency_levels, Capability::embedded, Capability::ordered_placement} |
-        Capabilities{Capability::files}.when(P::on_disk);
+        Capabilities{Capability::files}.when(P::on_disk) |
+        Capabilities{Capability::conditional_writes,  Capability::fences,    Capability::batches,
+                     Capability::conditional_batches, Capability::deadlines, Capability::transactions}
+            .when(Ring::has_commits) |
+        Capabilities{Capability::snapshots, Capability::range_erase}.when(Ring::commits_any_keys) |
+        Capabilities{Capability::partition_commits}.when(Ring::has_commits && !Ring::commits_any_keys);
 
     static constexpr bool offers(ConsistencyLevel level) noexcept {
         using enum ConsistencyLevel;
@@ -95,9 +103,86 @@ public:
         return erase(key, kvilt::detail::as_ring_options<EraseOptions>(options), front());
     }
 
+    template <class Options = PutOptions>
+        requires Ring::has_commits
+    WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
+                      const kvilt::detail::Fence& fence) {
+        const auto& all = kvilt::detail::as_ring_options<PutOptions>(options);
+        const kvilt::detail::Fence* const fences[] = {&fence};
+        if (value) return put(key, *value, all, front(), IgnoredCell(), fences);
+        upkeep_.has_tombstones.store(true, std::memory_order_relaxed);
+        return write(
+            {key, Kind::tombstone, {}, all.context, all.level, all.sync, no_deadline, nullptr, nullptr, fences},
+            front());
+    }
+
+    template <class Options = PutOptions, std::same_as<kvilt::detail::Fence>... Fences>
+        requires Ring::has_commits
+    Result<bool> write(Bytes key, std::optional<Bytes> value, const Equals& expected, const Options& options,
+                       const Fences&... fences) {
+        const auto& all = kvilt::detail::as_ring_options<PutOptions>(options);
+        Batch fenced;
+        (fenced.require(fences), ...);
+        return commits().compare_and_set(key, value, expected,
+                                         all.has_deadline() ? std::optional(all.deadline(now())) : std::nullopt,
+                                         kvilt::detail::as_ring_options<EraseOptions>(options), std::move(fenced));
+    }
+
+    template <class Options = WriteOptions>
+        requires Ring::has_commits
+    Result<void> commit(const Batch& batch, Always, const Options& options) {
+        KVILT_TRY(commits().commit(batch, nullptr, kvilt::detail::as_ring_options<EraseOptions>(options)));
+        return {};
+    }
+
+    template <class Options = WriteOptions>
+        requires Ring::has_commits
+    Result<bool> commit(const Batch& batch, const AllEqual& condition, const Options& options) {
+        return commits().commit(batch, &condition, kvilt::detail::as_ring_options<EraseOptions>(options));
+    }
+
+    Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options)
+        requires Ring::commits_any_keys
+    {
+        return commit(ranges, Always(), options);
+    }
+
+    // On a partitioned ring, this is for queries and transactions only: see RingSnapshot.
+    ReadPoint take_snapshot() const
+        requires Ring::has_commits
+    {
+        return {std::make_shared<RingSnapshot<Ring>>(*this)};
+    }
+    void release_snapshot(const ReadPoint&) const noexcept {} // its last copy does
+
+    Deadline now() const { return front_->expiry_time(); }
+    std::chrono::microseconds time_until(Deadline deadline) const { return ttl_until(deadline, now()); }
+    template <class Options = PutOptions>
+    Result<Deadline> deadline_of(const Options& options) const {
+        return options.has_deadline() ? options.deadline(now()) : no_deadline;
+    }
+
+    // The least that a successful write at this level has achieved, for callers that have made it as a commit.
+    WriteSummary summary_of(ConsistencyLevel level) const {
+        return {.replicas = Ring::Replication::write_plan(level, options_.replication).value_or(WritePlan()).needed};
+    }
+
     // Errc::siblings: the key has concurrent values, and the conflict policy cannot merge them.
     template <class Use>
-    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const
+        requires Ring::has_leader
+    {
+        CellBuffer found;
+        KVILT_TRY(read_cell(key, at, found));
+        if (!found.cell() || C::values(*found.cell()) == 0) return false;
+        const DeadlineStamp stamp(C::deadline(*found.cell()));
+        use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = found.cell()->value}});
+        return true;
+    }
+    template <class Use>
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const
+        requires(!Ring::has_leader)
+    {
         const auto use_cell = [key, &use](const std::optional<Cell>& cell, const ReadSummary&) -> Result<bool> {
             if (!cell) return false;
             return cluster::use_value_of<C>(key, *cell,
@@ -152,14 +237,20 @@ public:
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
         requires has_deadlines<C>
     {
+        if constexpr (Ring::has_commits)
+            if (at.snapshot != nullptr) {
+                CellBuffer found;
+                KVILT_TRY_ASSIGN(then, at.snapshot->snapshot->read(key, found));
+                return remaining_ttl<C>(found.cell(), then);
+            }
         RemainingTtl left;
-        KVILT_TRY(read(key, at.level, front(),
-                       [&](const auto& cell, const auto&) { left = remaining_ttl<C>(cell, front_->wall_us()); }));
+        KVILT_TRY(
+            read(key, at.level, front(), [&](const auto& cell, const auto&) { left = remaining_ttl<C>(cell, now()); }));
         return left;
     }
 
     ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
-        return ScanCursor(*front_, nodes_, std::move(range), at.level, keys);
+        return with_snapshot(ScanCursor(*front_, nodes_, std::move(range), at.level, keys), at);
     }
     // Shards can split at any time, so use cursor() rather than shard cursors to scan all keys.
     std::size_t shard_count() const {
@@ -171,7 +262,8 @@ public:
         return placement().shard_of(key);
     }
     ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const {
-        return ShardCursor(*front_, nodes_, std::move(range), at.level, KeySpace::all, static_cast<ShardId>(shard));
+        return with_snapshot(
+            ShardCursor(*front_, nodes_, std::move(range), at.level, KeySpace::all, static_cast<ShardId>(shard)), at);
     }
 
     std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
@@ -180,11 +272,14 @@ public:
     // ---- Requests, coordinated by the front or by the node `via`
 
     template <class See = IgnoredCell> // called with the written cell
-    Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options, NodeId via, See see = {}) {
+    Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options, NodeId via, See see = {},
+                             std::span<const kvilt::detail::Fence* const> fences = {}) {
         Deadline deadline = no_deadline;
         if constexpr (has_deadlines<C>)
-            if (options.has_deadline()) deadline = options.deadline(front_->wall_us());
-        auto written = write({key, Kind::put, value, options.context, options.level, options.sync, deadline}, via, see);
+            if (options.has_deadline()) deadline = options.deadline(Ring::has_leader ? now() : front_->wall_us());
+        auto written = write(
+            {key, Kind::put, value, options.context, options.level, options.sync, deadline, nullptr, nullptr, fences},
+            via, see);
         if (deadline != no_deadline) ttl_state_.note_deadline(deadline); // a failed write may have taken effect, too
         return written;
     }
@@ -211,6 +306,11 @@ public:
             }
         if constexpr (P::durable)
             if (request.level != ConsistencyLevel::standard && !request.sync) note_write_level(request.level);
+        StoreCall call = request.kind == Kind::put ? StoreCall::put : StoreCall::erase;
+        std::size_t bytes = request.value.size();
+        if constexpr (Ring::has_commits)
+            if (request.commit != nullptr) call = request.commit->call, bytes = request.commit->records.size();
+        [[maybe_unused]] const auto admitted = pass_writer_gate();
         bool must_prune = false;
         const auto write_once = [&](Coordinator& coordinator) -> Result<WriteSummary> {
             const typename Gate::Pass pass(nodes_.gate());
@@ -220,12 +320,11 @@ public:
             typename Ring::Write operation(coordinator, request, shard);
             if (const auto& done = nodes_.run(operation, ClientRequest::Kind::write); !done)
                 return std::unexpected(done.error());
-            load_meter_.count(operation.number(), shard, request.key, request.value.size());
+            load_meter_.count(operation.number(), shard, request.key, bytes);
             if constexpr (prunes<C>) must_prune = operation.cell() && has_long_stamp<C>(*operation.cell());
             see(operation.cell());
             return operation.written();
         };
-        const StoreCall call = request.kind == Kind::put ? StoreCall::put : StoreCall::erase;
         auto written = request_through(via, call, write_once);
         if constexpr (prunes<C>) {
             if (must_prune)
@@ -363,6 +462,18 @@ public:
         return sum;
     }
 
+    // For a Database. The ring measures requests, so the engines' waits and tasks stay empty.
+    template <class Metrics>
+    Result<void> read_metrics(Metrics& metrics) const {
+        if (!options_.monitored)
+            return failure(
+                Errc::invalid_argument, "read metrics",
+                "the database wraps a ring without a monitor: open it as kvilt::Monitored<S>, or call stats()");
+        nodes_.monitor().read_into(metrics);
+        metrics.stats = stats();
+        return {};
+    }
+
     Result<void> close() { return lifecycle().close_ring(); }
 
     // ---- The parts of the ring, for administration and repair
@@ -376,6 +487,7 @@ public:
     kvilt::detail::InProcessNetwork& network() noexcept { return nodes_.network(); }
     auto& operator_mutex() noexcept { return operator_mutex_; } // held while nodes start, stop or are repaired
     BulkRequests<Cluster> bulk() noexcept { return BulkRequests<Cluster>(*this); }
+    auto& writer_gate() noexcept { return writer_gate_; }
     auto& copy_counter() noexcept { return copy_counter_; } // see BulkRequests
     auto& upkeep() noexcept { return upkeep_; }
     auto& ttl_state() const noexcept { return ttl_state_; }
@@ -397,16 +509,71 @@ public:
 
 private:
     friend NodeLifecycle<Ring>; // for context(), engine_calls() and start_front()
+    friend LeaderReads<Ring>;
+    friend RingSnapshot<Ring>;
+
+    struct Unused {};
 
     Cluster(Options options, NodeOpener<Ring>&& opening)
         : options_(std::move(options)), environment_(opening.environment()),
           nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)),
-          scheduler_(std::make_unique<RepairScheduler<Ring>>(*this)) {}
+          scheduler_(std::make_unique<RepairScheduler<Ring>>(*this)) {
+        if constexpr (Ring::has_leader) leases_.emplace(placement().groups_max());
+    }
+
+    RingCommits<Ring> commits() noexcept { return RingCommits<Ring>(*this); }
+
+    auto pass_writer_gate() {
+        if constexpr (Ring::has_commits)
+            return typename WriterGate<typename P::Threads>::Pass(writer_gate_);
+        else
+            return Unused();
+    }
+
+    // Without a snapshot, `found` may be a tombstone.
+    Result<void> read_cell(Bytes key, ReadAt<ReadPoint> at, CellBuffer& found) const {
+        const std::uint64_t begin_ns = nodes_.monitor().begin();
+        Result<void> done;
+        if (at.snapshot != nullptr) {
+            if constexpr (Ring::has_commits)
+                if (auto then = at.snapshot->snapshot->read(key, found); !then) done = std::unexpected(then.error());
+        } else if (at.level != ConsistencyLevel::standard || !LeaderReads<Ring>(*this).read_leased(key, found)) {
+            return read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
+                cell ? found.assign(*cell) : found.clear();
+            });
+        }
+        nodes_.monitor().end(StoreCall::get, begin_ns, done);
+        return done;
+    }
+
+    // As in an unreplicated store, a scan has a snapshot of its own if the ring has snapshots.
+    ScanCursor with_snapshot(ScanCursor scan, [[maybe_unused]] ReadAt<ReadPoint> at) const {
+        if constexpr (Ring::has_commits) {
+            if (at.snapshot != nullptr)
+                scan.read_at(*at.snapshot);
+            else if (Ring::commits_any_keys && at.level != ConsistencyLevel::one && at.level != ConsistencyLevel::all)
+                scan.read_at(take_snapshot());
+        }
+        return scan;
+    }
+
+    LeaderLeases<typename P::Threads>* leases() noexcept {
+        if constexpr (Ring::has_leader) return &*leases_;
+        return nullptr;
+    }
 
     RingContext<Ring> context() {
-        return {nodes_.placement(),    nodes_.network(), environment_,       options_.replication,
-                options_.conflict,     &nodes_,          stamp_clock_.get(), &nodes_.election_locks(),
-                nodes_.lag_observer(), &ttl_state_};
+        return {nodes_.placement(),
+                nodes_.network(),
+                environment_,
+                options_.replication,
+                options_.conflict,
+                &nodes_,
+                stamp_clock_.get(),
+                &nodes_.election_locks(),
+                nodes_.lag_observer(),
+                &ttl_state_,
+                leases()};
     }
 
     // Creates the front, given the latest stamp time and fence epoch that any node has stored.
@@ -420,6 +587,7 @@ private:
         front_->set_election_locks(&nodes_.election_locks());
         front_->set_lag_observer(nodes_.lag_observer());
         front_->set_ttl_state(&ttl_state_);
+        front_->set_leases(leases());
     }
 
     MetadataLevels metadata_levels(Bytes key) const {
@@ -476,8 +644,7 @@ private:
     // Like coordinate(), but if the quorum fails because replicas are still receiving the shard or being repaired,
     // waits and retries.
     template <class Act>
-    std::invoke_result_t<Act&, Coordinator&> request_through(NodeId via, StoreCall call, Act act) const {
-        const std::uint64_t begin_ns = nodes_.monitor().begin();
+    [[gnu::always_inline]] std::invoke_result_t<Act&, Coordinator&> retry_through(NodeId via, Act&& act) const {
         [[maybe_unused]] bool has_waited = false;
         for (typename Gate::Attempts attempts(nodes_.gate());;) {
             auto result = coordinate(via, act);
@@ -486,9 +653,17 @@ private:
                 if constexpr (isolates_disks<Ring>)
                     if (!std::exchange(has_waited, true) && upkeep_.repair_outage.wait()) continue;
             }
-            nodes_.monitor().end(call, begin_ns, result);
             return result;
         }
+    }
+
+    // Like retry_through(), and counts the request in the ring's metrics.
+    template <class Act>
+    std::invoke_result_t<Act&, Coordinator&> request_through(NodeId via, StoreCall call, Act act) const {
+        const std::uint64_t begin_ns = nodes_.monitor().begin();
+        auto result = retry_through(via, act);
+        nodes_.monitor().end(call, begin_ns, result);
+        return result;
     }
 
     // Calls act() for the engine of each running node, and returns the first error.
@@ -536,6 +711,9 @@ private:
     Options options_;
     Environment environment_;
     mutable TtlState<typename P::Threads> ttl_state_{};
+    [[no_unique_address]] std::conditional_t<Ring::has_leader, std::optional<LeaderLeases<typename P::Threads>>, Unused>
+        leases_{};
+    [[no_unique_address]] std::conditional_t<Ring::has_commits, WriterGate<typename P::Threads>, Unused> writer_gate_{};
     RingNodes<Ring> nodes_;
     // Shared by all coordinators. They also share a wall clock, so none rejects another's timestamps as being in the
     // future.

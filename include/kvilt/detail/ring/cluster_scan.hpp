@@ -6,6 +6,7 @@
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/ring/cell_value.hpp>
+#include <kvilt/detail/ring/commit/ring_snapshot.hpp>
 #include <kvilt/detail/ring/key_context.hpp>
 #include <kvilt/detail/ring/quorum/page_operation.hpp>
 #include <kvilt/detail/ring/ring_nodes.hpp>
@@ -36,8 +37,8 @@ struct ComesLater {
     bool reverse;
 };
 
-// A detail::Cursor without snapshot isolation: each page reflects the replicas at the time it was read, and every seek
-// or change of direction reads new pages. With an order-preserving partition policy, the scan reads the shards in
+// A detail::Cursor. Unless it is given a snapshot, each page reflects the replicas at the time it was read, and every
+// seek or change of direction reads new pages. With an order-preserving partition policy, the scan reads the shards in
 // sequence; otherwise it merges all of them, and holds a page of each. Shards may be split or moved during the scan.
 // Must not outlive the store.
 template <class Ring>
@@ -46,6 +47,7 @@ public:
     using Coordinator = typename Ring::Coordinator;
     using Page = KeyPage;
     using C = typename Ring::Conflict;
+    using ReadPoint = std::conditional_t<Ring::has_commits, RingReadPoint<Ring>, NoReadPoint>;
 
     // If `only` is set, reads just that shard. With an order-preserving partition policy, only the range matters,
     // because a split can move its keys to another shard.
@@ -59,8 +61,25 @@ public:
     ClusterScan& operator=(ClusterScan&&) noexcept = default;
 
     Bytes key() const noexcept { return current_->page.pairs[current_->at].first; }
-    Bytes value() const noexcept { return C::total_order ? loaded() : Bytes(value_); }
+    Bytes value() const noexcept {
+        if constexpr (Ring::has_commits) return loaded_cell().value;
+        return C::total_order ? loaded() : Bytes(value_);
+    }
+    // The value with its deadline. Valid until the next step.
+    Cell cell()
+        requires Ring::has_commits
+    {
+        stamp_ = DeadlineStamp(C::deadline(loaded_cell()));
+        return {.stamp = stamp_.bytes(), .value = value()};
+    }
     const Result<void>& status() const noexcept { return status_; }
+
+    // Call before the first step.
+    void read_at(const ReadPoint& at)
+        requires Ring::has_commits
+    {
+        at_ = at;
+    }
 
     // Call before the first step. Keys with siblings are then not an error, and read_siblings() replaces value().
     void keep_siblings() noexcept { keeps_siblings_ = true; }
@@ -77,6 +96,7 @@ private:
     friend kvilt::detail::CursorBase<ClusterScan>;
     using Gate = typename RingNodes<Ring>::Gate;
     static constexpr bool ordered = Ring::Partition::Map::ordered;
+    static constexpr std::uint32_t snapshot_page_bytes_min = 512; // such a page costs no round trip
     static constexpr std::uint32_t page_bytes_min = 4 * 1024;
     static constexpr std::uint32_t page_bytes_max = 64 * 1024;
 
@@ -86,6 +106,8 @@ private:
         cursors_.clear();
         heap_.clear();
         passed_.reset();
+        if constexpr (Ring::has_commits)
+            if (at_.snapshot != nullptr) page_bytes_ = snapshot_page_bytes_min;
         if (pass_.empty()) return false;
         const std::string first = reverse_ ? pass_.to.value_or("") : pass_.from;
         if (ordered || only_) {
@@ -133,11 +155,16 @@ private:
     // neither fail the scan nor reach the user's merge function. If siblings are possible, a page therefore holds whole
     // cells, which are reduced to values only when the scan reaches them.
     Result<std::optional<std::string>> to_load(const Cell& cell) const {
-        if (C::total_order && !keeps_siblings_) return value_of<C>(cell);
-        std::optional<std::string> whole;
-        if (C::values(cell) == 0) return whole;
-        coding::append_length_prefixed(whole.emplace(), cell.stamp);
-        whole->append(cell.value);
+        if (C::total_order && !Ring::has_commits && !keeps_siblings_) return value_of<C>(cell);
+        if (C::values(cell) == 0) return std::nullopt;
+        return encode_whole(cell);
+    }
+
+    static std::string encode_whole(const Cell& cell) {
+        std::string whole;
+        whole.reserve(cell.stamp.size() + cell.value.size() + 8);
+        coding::append_length_prefixed(whole, cell.stamp);
+        whole.append(cell.value);
         return whole;
     }
     Bytes loaded() const noexcept { return current_->page.pairs[current_->at].second; }
@@ -158,7 +185,7 @@ private:
             cursor.page = std::move(*page);
             cursor.from = std::move(cursor.page.next);
             cursor.at = 0;
-            if (only_) page_bytes_ = std::min(2 * page_bytes_, page_bytes_max);
+            if (only_ || ordered) page_bytes_ = std::min(2 * page_bytes_, page_bytes_max);
             if (rows_ == KeySpace::user) hide_rows(cursor);
             trim(cursor);
         }
@@ -167,7 +194,11 @@ private:
 
     Result<Page> load_page(PageCursor& cursor) {
         const std::uint64_t begin_ns = nodes_->monitor().begin();
-        Result<Page> page = request_page(cursor);
+        Result<Page> page = [&] {
+            if constexpr (Ring::has_commits)
+                if (at_.snapshot != nullptr) return read_snapshot_page(cursor);
+            return request_page(cursor);
+        }();
         nodes_->monitor().end(StoreCall::scan_step, begin_ns, page);
         return page;
     }
@@ -185,12 +216,37 @@ private:
             const std::optional<ShardId> after = ordered ? shard_after(cursor.shard) : std::nullopt;
             pass.end();
             auto page = operation.page([this](const Cell& cell) { return to_load(cell); });
-            if (after && page && !page->next) { // continue with the next shard
-                passed_ = after;
-                page->next = *cursor.from;
-            }
+            if (page) continue_with(after, cursor, *page);
             return page;
         }
+    }
+
+    Result<Page> read_snapshot_page(PageCursor& cursor) {
+        for (;;) {
+            typename Gate::Pass pass(nodes_->gate());
+            if (ordered && !find_shard(cursor)) return Page();
+            if (!at_.snapshot->has(cursor.shard)) {
+                pass.end();
+                KVILT_TRY(at_.snapshot->add_group_of(cursor.shard));
+                continue;
+            }
+            Range rest = pass_;
+            if (!reverse_)
+                rest.from = *cursor.from;
+            else if (!cursor.from->empty())
+                rest.to = *cursor.from;
+            auto page =
+                at_.snapshot->read_page(cursor.shard, rest, reverse_, page_bytes_, at_.first_deadline, encode_whole);
+            if (page && ordered) continue_with(shard_after(cursor.shard), cursor, *page);
+            return page;
+        }
+    }
+
+    // If `page` is the last of its shard, makes the scan continue with the next shard.
+    void continue_with(std::optional<ShardId> after, const PageCursor& cursor, Page& page) {
+        if (!after || page.next) return;
+        passed_ = after;
+        page.next = *cursor.from;
     }
 
     // ---- shards in key order
@@ -239,6 +295,8 @@ private:
     KeySpace rows_;
     std::optional<ShardId> only_;
     std::uint32_t page_bytes_;
+    [[no_unique_address]] ReadPoint at_{};
+    DeadlineStamp stamp_{};
     bool reverse_ = false;
     bool keeps_siblings_ = false;
     std::string value_{}; // of the current cell, if the policy can have siblings

@@ -90,6 +90,8 @@ public:
             add(shard, key, value_bytes);
     }
 
+    bool is_on() const noexcept { return measures_.load(std::memory_order_relaxed); }
+
     // Makes the meter also remember the most recently sampled keys, or the parts of them that determine their shard.
     void keep_keys() {
         const std::lock_guard lock(mutex_);

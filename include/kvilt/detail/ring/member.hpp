@@ -35,6 +35,11 @@ struct RingParts {
     using CoordinatorBase = typename Coordinator::Base;
     using Placement = typename Coordinator::Placement;
     static constexpr bool has_leader = Coordinator::has_leader;
+    // Whether the leaders accept multi-key commits. They would bypass the version check of conflict::Version.
+    static constexpr bool has_commits =
+        has_leader && !Conflict::needs_current_value && P::MemTable::provides.has(Capability::snapshots);
+    // Whether a commit can cover all keys, because they form a single shard.
+    static constexpr bool commits_any_keys = has_commits && !Partition::provides.has(Capability::sharded);
     using StampClock = typename Coordinator::StampClock;
     template <class WithLeaders, class Without>
     using Choose = std::conditional_t<has_leader, WithLeaders, Without>;
@@ -65,6 +70,7 @@ struct RingContext {
     ElectionLocks<typename Ring::Threads>* election_locks = nullptr;
     LagObserver* lag_observer = nullptr;
     const TtlState<typename Ring::Threads>* ttl_state = nullptr; // null if no value ever has a TTL
+    LeaderLeases<typename Ring::Threads>* leases = nullptr;
 };
 
 // A running node, from the opening of its engine until it stops. Stores and simulations use the same type. Thread-safe
@@ -129,6 +135,13 @@ public:
         requires(Ring::has_leader)
     {
         return request_handler_.leading_term(shard);
+    }
+
+    // See LeaderRequestHandler::serving_group(). The caller must hold a gate pass.
+    auto* serving_group(ShardId shard) noexcept
+        requires(Ring::has_leader)
+    {
+        return request_handler_.serving_group(shard);
     }
 
     typename Ring::Repair repair_with(NodeId peer, bool compares_only = false) {
@@ -286,6 +299,7 @@ private:
         coordinator_.set_election_locks(context.election_locks);
         coordinator_.set_lag_observer(context.lag_observer);
         coordinator_.set_ttl_state(context.ttl_state);
+        coordinator_.set_leases(context.leases);
         coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         replica_store_.follow(context.placement.splits());
         if (metadata_.closed_cleanly()) {

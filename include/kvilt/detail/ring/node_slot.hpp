@@ -5,6 +5,7 @@
 #include <kvilt/detail/ring/in_flight_calls.hpp>
 #include <kvilt/detail/ring/isolation/isolated_file_system.hpp>
 #include <kvilt/detail/ring/isolation/isolated_node.hpp>
+#include <kvilt/detail/ring/leader/replica_pin.hpp>
 #include <kvilt/detail/ring/member.hpp>
 #include <kvilt/detail/ring/open/node_record.hpp>
 #include <kvilt/detail/ring/protocol/refuse_when_down.hpp>
@@ -226,6 +227,7 @@ public:
         if constexpr (isolates_disks<Ring>)
             if (isolation_) isolation_->discard();
         this->close();
+        if constexpr (Ring::has_commits) pins_.unset_all();
         if constexpr (isolates_disks<Ring>)
             if (isolation_) isolation_->end_run();
         if (member_ != nullptr) this->record_stop(member_->hints().count() != 0);
@@ -242,8 +244,11 @@ public:
     // For threads with a CallGuard, and for the thread that attaches and detaches the node.
     Member<Ring>* member() noexcept { return member_.get(); }
 
+    auto& pins() noexcept { return pins_; }
+
 private:
     struct NoIsolation {};
+    struct NoPins {};
 
     bool can_write() const noexcept override { return member_->can_write(); }
 
@@ -262,6 +267,8 @@ private:
     }
 
     std::unique_ptr<Member<Ring>> member_{};
+    [[no_unique_address]] std::conditional_t<Ring::has_commits, ReplicaPins<engine::EngineOf<typename Ring::P>>, NoPins>
+        pins_{};
     [[no_unique_address]] std::conditional_t<isolates_disks<Ring>, std::optional<IsolatedNode>, NoIsolation>
         isolation_{};
 };

@@ -30,8 +30,12 @@ public:
         if (counts_ != nullptr) counts_->repaired[static_cast<std::size_t>(what)].fetch_add(more);
     }
 
-    Histogram read(StoreCall call) const noexcept { return counts_->calls[static_cast<std::size_t>(call)].read(); }
-    std::uint64_t read(Errc code) const noexcept { return counts_->errors[static_cast<std::uint8_t>(code)].load(); }
+    // Sets the `calls` and `errors` of a Metrics or RingMetrics.
+    template <class Metrics>
+    void read_into(Metrics& metrics) const noexcept {
+        for (std::size_t n = 0; n < metrics.calls.size(); ++n) metrics.calls[n] = counts_->calls[n].read();
+        for (std::size_t n = 0; n < metrics.errors.size(); ++n) metrics.errors[n] = counts_->errors[n].load();
+    }
     std::uint64_t read(Repaired what) const noexcept {
         return counts_->repaired[static_cast<std::size_t>(what)].load();
     }

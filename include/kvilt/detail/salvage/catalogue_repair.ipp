@@ -10,8 +10,10 @@ KVILT_DECL Result<void> CatalogueRepair::observe(const Record& record) {
     if (record.key.starts_with(collections::replica_key_prefix)) marks_.emplace(record.key, record.cell.value);
     if (collections::is_catalogue_key(record.key)) return add_missing(record);
     if (!is_row_key(record.key)) return {};
-    const Bytes marker = record.key.starts_with(table_marker) ? table_marker : row_marker;
-    if (const std::uint64_t number = number_in(record.key.substr(marker.size()))) numbers_.insert(number);
+    const Bytes key = without_local_index(record.key); // such an entry continues like the key of its row
+    const Bytes marker = key.starts_with(table_marker) ? table_marker : row_marker;
+    if (const std::uint64_t number = number_in(key.substr(std::min(key.size(), marker.size()))))
+        numbers_.insert(number);
     return {};
 }
 
@@ -19,7 +21,7 @@ KVILT_DECL Result<void> CatalogueRepair::add_missing(const Record& record) {
     if (record.key.starts_with(collections::entry_key_prefix)) {
         KVILT_TRY_ASSIGN(entry, collections::decode_entry(record.cell.value));
         add_entry(std::move(entry));
-    } else if (record.key.starts_with(collections::sequence_key_prefix)) {
+    } else if (record.key.starts_with(sequence_key_prefix)) {
         std::string& mark = marks_[std::string(record.key)];
         if (mark < record.cell.value) mark = record.cell.value;
     } else if (record.key == map_catalogue_key) {
@@ -127,7 +129,7 @@ KVILT_DECL bool CatalogueRepair::is_affected(const collections::CatalogueEntry& 
         affected = affected || in_rows || loss.keys.contains(key) || loss.keys.contains(map_catalogue_key);
         if (entry.staging != 0) affected = affected || overlap(loss.keys, collections::row_prefix(entry.staging));
         for (const collections::CatalogueIndex& index : entry.indexes)
-            affected = affected || overlap(loss.keys, collections::row_prefix(index.number, table_marker));
+            affected = affected || overlap(loss.keys, collections::entries_of_index(entry, index));
     }
     return affected;
 }

@@ -26,25 +26,26 @@
 namespace kvilt::collections {
 
 // Checks that a collection may be copied to a ring: see docs/guides/moving_data.md.
-inline Result<void> check_fits_ring(const CatalogueEntry& entry) {
-    if (entry.indexes.empty()) return {};
+inline Result<void> check_fits_ring(const CatalogueEntry& entry, bool holds_local_indexes) {
+    const auto fits = [&](const CatalogueIndex& index) { return holds_local_indexes && is_local_index(index.number); };
+    if (std::all_of(entry.indexes.begin(), entry.indexes.end(), fits)) return {};
     return failure(Errc::incompatible, "copy store",
-                   "a ring cannot hold the table " + entry.name +
-                       ", because it has indexes: remove them with drop_index()");
+                   "this ring cannot hold the table " + entry.name +
+                       ", because it has indexes: remove them with drop_index(), or copy to presets::Mirrored");
 }
 
 // Fails with Errc::incompatible if this is a catalogue record that describes an index.
-inline Result<void> check_fits_ring(Bytes key, Bytes value) {
+inline Result<void> check_fits_ring(Bytes key, Bytes value, bool holds_local_indexes) {
     if (key.starts_with(entry_key_prefix)) {
         KVILT_TRY_ASSIGN(entry, decode_entry(value));
-        return check_fits_ring(entry);
+        return check_fits_ring(entry, holds_local_indexes);
     }
     if (key != map_catalogue_key) return {};
     KVILT_TRY_ASSIGN(root, decode_root(value));
     KVILT_TRY_ASSIGN(list, decode_legacy_list(root));
     for (const LegacyEntry& legacy : list.entries) {
         KVILT_TRY_ASSIGN(entry, import_entry(legacy));
-        KVILT_TRY(check_fits_ring(entry));
+        KVILT_TRY(check_fits_ring(entry, holds_local_indexes));
     }
     return {};
 }
@@ -66,8 +67,16 @@ struct CopyState {
     std::uint64_t changes = 0;
 };
 
+// A ring with a single group is copied like an unreplicated store.
 template <class S>
-inline constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Capability::embedded>;
+inline constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Capability::embedded> &&
+                                !Provides<BackendOf<S>, Capability::range_erase>;
+
+template <class S>
+consteval bool holds_local_indexes() {
+    if constexpr (is_ring<S> && CommitsRows<BackendOf<S>>) return !BackendOf<S>::Ring::Partition::Map::ordered;
+    return false;
+}
 
 // For keys with siblings, the values other than the one in the batch.
 using OtherSiblings = std::map<std::string, std::vector<std::string>, std::less<>>;
@@ -149,7 +158,9 @@ Result<void> verify_source([[maybe_unused]] const S& from) {
     if constexpr (Provides<BackendOf<const S>, Capability::files>) {
         const auto verified = detail::BackendAccess::backend(from).verify();
         // A ring reports the nodes that are down, but the copy does not read those.
-        if (!verified && !(is_ring<const S> && verified.error() == Errc::unavailable))
+        const bool is_replicated =
+            detail::actual_capabilities(detail::BackendAccess::backend(from)).has(Capability::replicated);
+        if (!verified && !(is_replicated && verified.error() == Errc::unavailable))
             return std::unexpected(verified.error());
     }
     return {};
@@ -309,7 +320,7 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
 // Refuses the collections that a store of type To cannot hold, before anything is written to it.
 template <class To, class From>
 Result<void> check_collections_fit([[maybe_unused]] From& from) {
-    if constexpr (is_ring<To> && !is_ring<From>) {
+    if constexpr (is_ring<To> && (!is_ring<From> || CommitsRows<BackendOf<From>>)) {
         std::vector<std::string> keys{std::string(map_catalogue_key)};
         KVILT_TRY(StoreKeys<From>::visit(from, prefix(entry_key_prefix), [&](Bytes key) {
             keys.emplace_back(key);
@@ -317,7 +328,7 @@ Result<void> check_collections_fit([[maybe_unused]] From& from) {
         }));
         KVILT_TRY_ASSIGN(values, collections::read_current(from, keys));
         for (std::size_t n = 0; n < keys.size(); ++n)
-            if (values[n].value) KVILT_TRY(check_fits_ring(keys[n], *values[n].value));
+            if (values[n].value) KVILT_TRY(check_fits_ring(keys[n], *values[n].value, holds_local_indexes<To>()));
     }
     return {};
 }
@@ -440,7 +451,7 @@ private:
             if (record.kind() == Kind::range_tombstone)
                 return ring.erase_each(range_of(record.key(), record.value()), ring.write_level(),
                                        [&](const auto& row) { return erase(row.key()); });
-            KVILT_TRY(check_fits_ring(record.key(), record.value()));
+            KVILT_TRY(check_fits_ring(record.key(), record.value(), holds_local_indexes<S>()));
             values.assign(1, record.value());
             if (const auto more = others.find(record.key()); more != others.end())
                 values.insert(values.end(), more->second.begin(), more->second.end());

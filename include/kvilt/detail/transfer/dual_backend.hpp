@@ -69,12 +69,13 @@ public:
     using ShardCursor = typename CursorsOf<First>::Shard;
     // The second store is updated one key at a time, so multi-key writes are not offered.
     static constexpr Capabilities provides =
-        First::provides - Capabilities{Capability::batches,        Capability::conditional_batches,
-                                       Capability::range_erase,    Capability::transactions,
-                                       Capability::embedded,       Capability::files,
-                                       Capability::monitored,      Capability::type_erased,
-                                       Capability::lists_keys,     Capability::pipelining,
-                                       Capability::tagged_batches, Capability::schema_guard};
+        First::provides - Capabilities{Capability::batches,          Capability::conditional_batches,
+                                       Capability::range_erase,      Capability::transactions,
+                                       Capability::embedded,         Capability::files,
+                                       Capability::monitored,        Capability::type_erased,
+                                       Capability::lists_keys,       Capability::pipelining,
+                                       Capability::tagged_batches,   Capability::schema_guard,
+                                       Capability::partition_commits};
 
     static Result<std::unique_ptr<DualBackend>> open(From& from, To& to) {
         static_assert(Backend<DualBackend>);

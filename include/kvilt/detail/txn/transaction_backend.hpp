@@ -46,13 +46,16 @@ public:
     using ReadPoint = WriteSet::Reader;
     using ScanCursor = TransactionScan<Base, typename Base::ScanCursor, false>;
     using ShardCursor = TransactionScan<Base, ShardCursorOf<Base>, true>;
-    using PutOptions = typename Base::PutOptions;
+    // A consistency level or a context would have to apply to the whole commit.
+    using PutOptions =
+        std::conditional_t<Provides<Base, Capability::replicated>, ExpiringWriteOptions, typename Base::PutOptions>;
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     static constexpr Capabilities provides =
         (Base::provides - Capabilities{Capability::syncs, Capability::tables, Capability::embedded, Capability::files,
                                        Capability::checkpoints, Capability::transactions, Capability::multi_get,
-                                       Capability::consistency_levels, Capability::range_erase}) |
+                                       Capability::consistency_levels, Capability::range_erase,
+                                       Capability::replicated}) |
         Capabilities{Capability::in_transaction} | Capabilities{Capability::range_erase}.when(ordered);
 
     explicit TransactionBackend(Store& store) : monitor_(store), store_(&store), commit_(Monitor::unmonitored(store)) {
@@ -157,7 +160,7 @@ public:
         return open_scan<ScanCursor>(at, {.rows = keys}, std::move(range));
     }
 
-    std::size_t shard_count() const noexcept
+    std::size_t shard_count() const
         requires sharded
     {
         return commit_.backend().shard_count();
@@ -165,6 +168,7 @@ public:
     std::size_t shard_index(Bytes key) const
         requires sharded
     {
+        if constexpr (Provides<Base, Capability::partition_commits>) reads_.add(key); // names the partition of a scan
         return commit_.backend().shard_index(key);
     }
     ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const
@@ -197,6 +201,7 @@ public:
 private:
     Result<bool> commit_writes(const WriteOptions& options) {
         if (writes_.empty()) { // a read-only transaction is serialized at its snapshot
+            if constexpr (Provides<Base, Capability::partition_commits>) KVILT_TRY(commit_.check_read_only(reads_));
             if (options.sync) KVILT_TRY(commit_.backend().commit(Batch(), Always(), options));
             return true;
         }
@@ -254,7 +259,7 @@ private:
     template <class Scan>
     Scan open_scan(ReadAt<ReadPoint> own, const engine::ReadSet::Place& place, Range range) const {
         typename Base::ReadPoint stored = commit_.snapshot();
-        if constexpr (expires && sharded)
+        if constexpr (expires && sharded && !Provides<Base, Capability::replicated>)
             for (auto& shard : stored) shard.first_deadline = &read_until_;
         else if constexpr (expires)
             stored.first_deadline = &read_until_;

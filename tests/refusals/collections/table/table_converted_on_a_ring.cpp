@@ -1,4 +1,4 @@
-// expect: kvilt: a ring cannot migrate all rows at once
+// expect: kvilt: this ring cannot migrate all rows at once
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/table.hpp>

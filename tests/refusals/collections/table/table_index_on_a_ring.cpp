@@ -1,4 +1,4 @@
-// expect: kvilt: tables on a ring cannot have indexes
+// expect: kvilt: tables on this ring cannot have indexes
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/presets.hpp>
 #include <kvilt/table.hpp>

@@ -21,6 +21,7 @@ const RingKind kinds[] = {
      .reads_are_fresh = false,
      .safe_level = ConsistencyLevel::quorum},
     {.name = "DynamoDb", .open = RingOf<presets::DynamoDb>::open, .has_leaders = true},
+    {.name = "Mirrored", .open = RingOf<presets::Mirrored>::open, .has_leaders = true},
     {.name = "RedisCluster",
      .open = RingOf<presets::RedisCluster>::open,
      .has_leaders = true,

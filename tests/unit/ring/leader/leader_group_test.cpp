@@ -30,6 +30,9 @@ public:
         open(true);
     }
 
+    // As a repair of its files does.
+    void lose_undo_log() { metadata_->write_own(fallback_record(0), {}).value(); }
+
     void lose_power() {
         auto after = world_->crash(CrashChoice::nothing_unsynced());
         close();
@@ -103,7 +106,8 @@ private:
 };
 
 bool follows(TestReplica& follower, const TestReplica& leader, const TestReplica::LeaderWrite& made, Bytes key) {
-    return follower->replicate(leader.in(made.at.term), made.before, made.at, 0, key, made.cell()).value().done;
+    const Message append{.key = key, .cell = made.cell()};
+    return follower->replicate(leader.in(made.at.term), made.before, made.at, append).value().done;
 }
 
 MissingWrites missing_writes_of(TestReplica& leader, std::uint64_t term, const GroupStatus& status, std::string& text) {
@@ -319,7 +323,10 @@ TEST_CASE("a late catch-up message does not move a follower back") {
     CHECK(follower.status().position == now.position);
 }
 
-TEST_CASE("a replica with gaps can become leader and adopts its out-of-order writes into its own term") {
+TEST_CASE("a replica with gaps rolls them back before it leads, or adopts them into its own term if it cannot") {
+    bool is_torn = false;
+    SUBCASE("with an undo log") {}
+    SUBCASE("without") { is_torn = true; }
     TestReplica leader(0, 1);
     TestReplica incomplete(1);
     TestReplica third(2);
@@ -340,10 +347,17 @@ TEST_CASE("a replica with gaps can become leader and adopts its out-of-order wri
     const CatchUpChunk give{.step = CatchUpChunk::Step::page, .session = 5, .next = cells.next};
     REQUIRE(incomplete->take(leader.in(1), give, cells.cells).value().done);
     CHECK(incomplete.status().incomplete);
+    if (is_torn) incomplete.lose_undo_log();
     REQUIRE(incomplete->vote(incomplete.in(2), incomplete.status().position).value().done);
     incomplete.lose_power();
     CHECK(incomplete.status().incomplete);
+    CHECK(incomplete.status().is_torn == is_torn);
     REQUIRE(incomplete->become_leader(2).value().done);
+    if (!is_torn) {
+        CHECK(incomplete.get("a") == "old");
+        CHECK(incomplete.status().position == Position{2, 3});
+        return;
+    }
     CHECK(incomplete.get("a") == "new");
     CHECK(incomplete.get("b") == std::nullopt);
     CHECK(!incomplete.status().incomplete);

@@ -88,7 +88,7 @@ public:
         for (const CatalogueIndex& own : program.indexes) {
             const auto position = static_cast<std::size_t>(target.find_index(own) - target.indexes.data());
             CatalogueIndex& index = target.indexes[position];
-            const std::string first = row_prefix(index.number, table_marker);
+            const std::string first = entries_of_index(table_.entry, index);
             const bool repeats = std::find(prefixes_.begin(), prefixes_.end(), first) != prefixes_.end();
             if (index.state == IndexState::building && !repeats) pending_.push_back({prefixes_.size(), &index});
             prefixes_.push_back(first);
@@ -180,7 +180,7 @@ private:
 
     Result<bool> has_digest(const CatalogueIndex& index, const IndexDigest& expected) const {
         IndexDigest found;
-        PrefixScan<Backend> entries(backend_, row_prefix(index.number, table_marker), {});
+        PrefixScan<Backend> entries(backend_, entries_of_index(table_.entry, index), {});
         for (; entries.valid(); entries.next()) found.add(entries.key(), entries.value());
         KVILT_TRY(entries.status());
         return found == expected;

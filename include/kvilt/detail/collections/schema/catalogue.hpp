@@ -174,6 +174,8 @@ private:
         if constexpr (S::template has<Capability::replicated>) {
             const RingLock lock(backend.collections_in_use());
             KVILT_TRY_ASSIGN(levels, backend.prepare_metadata_write(key));
+            if constexpr (CommitsRows<BackendOf<S>>) // renames and upgrades do not take the lock
+                return backend.write(key, desired, Equals{expected}, WriteOptions());
             std::vector<std::string> siblings;
             KVILT_TRY_ASSIGN(context, backend.read_unmerged(key, siblings));
             KVILT_TRY_ASSIGN(present, merge_siblings(key, std::move(siblings)));
@@ -212,6 +214,8 @@ private:
         if constexpr (Provides<BackendOf<S>, Capability::type_erased> ||
                       Provides<BackendOf<S>, Capability::sharded, Capability::checkpoints>)
             static_cast<BackendOf<S>*>(backend)->wait_for_checkpoint();
+        if constexpr (Provides<BackendOf<S>, Capability::partition_commits, Capability::syncs>)
+            return static_cast<BackendOf<S>*>(backend)->sync();
         return sync_shards<S>(backend);
     }
 

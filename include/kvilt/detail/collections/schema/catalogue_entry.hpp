@@ -133,6 +133,19 @@ KVILT_DECL std::string row_prefix(std::uint64_t number, Bytes marker = row_marke
 
 KVILT_DECL std::string rows_of(const CatalogueEntry& entry);
 
+// The entries of a local index are placed with their rows: see local_index_marker. The top two bits of its number are
+// 01, which no other index has.
+constexpr std::uint64_t local_index_number(std::uint64_t derived) noexcept {
+    return derived >> 2 | std::uint64_t{1} << 62;
+}
+constexpr bool is_local_index(std::uint64_t number) noexcept { return number >> 62 == 1; }
+
+// Returns the key prefix for the entries of an index of `table`.
+KVILT_DECL std::string entries_of_index(const CatalogueEntry& table, const CatalogueIndex& index);
+
+// Returns the prefixes under which there may be keys of the collection, index or staging area with this number.
+KVILT_DECL std::vector<std::string> prefixes_of_number(std::uint64_t number);
+
 // Returns a number for a new set of rows or index entries. It is a hash rather than a counter, so a replica, a ring
 // node or a Redis client that has lost the catalogue derives the same number. The top bit is set to avoid the
 // sequential numbers of legacy catalogues.
@@ -142,7 +155,6 @@ inline constexpr Bytes entry_key_prefix("\xffkvilt:m\0\xf8\0e", 12);
 inline constexpr Bytes lost_key_prefix("\xffkvilt:m\0\xf8\0l", 12); // marks a store with rows that have no entry
 inline constexpr Bytes page_key_prefix("\xffkvilt:m\0\xf8\0p", 12);
 inline constexpr Bytes replica_key_prefix("\xffkvilt:m\0\xf8\0r", 12);
-inline constexpr Bytes sequence_key_prefix("\xffkvilt:m\0\xf8\0s", 12);
 inline constexpr Bytes ring_entry_key_prefix("\xffkvilt:m\0\0", 10);
 
 // See ReplicaState. This is not a catalogue key and, like copy_state_key, cannot be mistaken for a row key.

@@ -51,6 +51,21 @@ KVILT_DECL std::string rows_of(const CatalogueEntry& entry) {
     return row_prefix(entry.number, entry.kind == "map" ? row_marker : table_marker);
 }
 
+inline std::string local_index_prefix(std::uint64_t number) {
+    return std::string(local_index_marker) + row_prefix(number, {}).substr(1);
+}
+
+KVILT_DECL std::string entries_of_index(const CatalogueEntry& table, const CatalogueIndex& index) {
+    if (!is_local_index(index.number)) return row_prefix(index.number, table_marker);
+    return local_index_prefix(index.number) + rows_of(table);
+}
+
+KVILT_DECL std::vector<std::string> prefixes_of_number(std::uint64_t number) {
+    std::vector<std::string> prefixes{row_prefix(number, row_marker), row_prefix(number, table_marker)};
+    if (is_local_index(number)) prefixes.push_back(local_index_prefix(number));
+    return prefixes;
+}
+
 KVILT_DECL std::uint64_t derive_number(const CatalogueEntry& entry, std::string_view purpose) {
     return checksum64(purpose, checksum64(entry.name, entry.generation)) | std::uint64_t{1} << 63;
 }

@@ -57,6 +57,7 @@ struct Declaration {
     detail::LeanVector<KeyEnums> key_enums;
     std::vector<std::string> dropped_indexes; // see DroppedIndex::fields
     bool maintains_indexes = false;           // the store can commit a row together with index entries
+    bool has_local_indexes = false;           // it can do so only within a partition key
     bool has_sequence = false;                // the table has AutoIncrement
     bool is_shared = false;                   // other processes may change the catalogue
     // Set only if the program declares unnumbered conversions (see conversion.hpp), so that other programs do not link

@@ -364,6 +364,7 @@ private:
         for (CatalogueIndex index : program_->indexes) {
             if (target.find_index(index) != nullptr) continue;
             index.number = derive_number(entry, (index.unique ? "unique " : "index ") + index.members);
+            if (program_->has_local_indexes) index.number = local_index_number(index.number);
             entry.indexes.push_back(index);
             target.indexes.push_back(index);
             pin_defaults(entry, index);

@@ -38,15 +38,15 @@ KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, 
 template <class Ring>
 Result<void> erase_number_on_ring(const RowWork& work, std::uint64_t number) {
     Ring& ring = *static_cast<Ring*>(work.store);
-    for (const Bytes marker : {row_marker, table_marker})
-        KVILT_TRY(ring.bulk().clear(prefix(row_prefix(number, marker))));
+    for (const std::string& first : prefixes_of_number(number)) KVILT_TRY(ring.bulk().clear(prefix(first)));
     return ring.sync(); // before the catalogue forgets the rows
 }
 
 template <class S>
 Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
     static_cast<void>(CanHoldCollections<S>());
-    constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Capability::embedded>;
+    constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Capability::embedded> &&
+                             !Provides<BackendOf<S>, Capability::range_erase>;
     static_assert(is_ring || Provides<BackendOf<S>, Capability::batches> ||
                       Provides<BackendOf<S>, Capability::type_erased> ||
                       !Provides<BackendOf<S>, Capability::ordered_keys>,

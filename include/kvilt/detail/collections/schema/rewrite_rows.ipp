@@ -28,7 +28,7 @@ public:
     Result<void> build(const Declaration& program) {
         for (const CatalogueIndex& own : program.indexes) {
             indexes_.push_back(table_.entry.find_index(own));
-            prefixes_.push_back(row_prefix(indexes_.back()->number, table_marker));
+            prefixes_.push_back(entries_of_index(table_.entry, *indexes_.back()));
         }
         return visit_keys(backend_, rows_, every_row, [&](const std::string& key) {
             return until_committed([&] { return build_row(program, key); });
@@ -205,8 +205,7 @@ Result<void> move_staged_rows(const RowWork& work, const Definition& table, bool
 template <class Backend>
 Result<void> erase_number(const RowWork& work, std::uint64_t number) {
     Backend backend(*work.backend);
-    for (const Bytes marker : {row_marker, table_marker}) // the number may belong to a map or to a table
-        KVILT_TRY(erase_unused(backend, prefix(row_prefix(number, marker))));
+    for (const std::string& first : prefixes_of_number(number)) KVILT_TRY(erase_unused(backend, prefix(first)));
     const std::string sequence = sequence_key(number);
     return erase_rows_of_shard(backend, backend.shard_index(sequence), prefix(sequence));
 }
@@ -223,7 +222,7 @@ Result<const CatalogueIndex*> find_stale_index(const RowWork& work, const Defini
         const CatalogueIndex* const index = table.entry.find_index(own);
         const bool is_checked = index != nullptr && index->state == IndexState::readable && own.members.contains('@');
         built.push_back(is_checked ? index : nullptr);
-        prefixes.push_back(row_prefix(is_checked ? index->number : 0, table_marker));
+        prefixes.push_back(is_checked ? entries_of_index(table.entry, *index) : row_prefix(0, table_marker));
     }
     const auto check_row = [&](Bytes key, Bytes stored) -> Result<const CatalogueIndex*> {
         KVILT_TRY_ASSIGN(row, table.is_tagged ? table.history->upgrade(stored) : Result<std::string>(stored));

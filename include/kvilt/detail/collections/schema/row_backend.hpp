@@ -24,6 +24,28 @@ public:
             use(record);
         });
     }
+
+    Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
+        return ErasedOperations::commit(batch, condition, options);
+    }
+
+    // Callers use unconditional batches only to save commits, so a partitioned ring gets one for each partition key.
+    template <class = void>
+    Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
+        if (!any().actual.has(Capability::partition_commits)) return any().commit(batch, options);
+        Batch part;
+        for (const auto& fence : batch.fences()) part.require(*fence);
+        Bytes partition;
+        Result<void> done;
+        batch.for_each([&](const LogRecord& record) {
+            if (std::exchange(partition, placed_part(record.key())) != placed_part(record.key())) {
+                if (done) done = any().commit(part, options);
+                part.clear_records();
+            }
+            part.add(record.record());
+        });
+        return done ? any().commit(part, options) : done;
+    }
 };
 
 // Returns the AnyBackend through which a RowBackend calls `backend`. This is a new adapter or, if `backend` is already

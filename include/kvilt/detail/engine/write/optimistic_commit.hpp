@@ -8,6 +8,7 @@
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/commits_since.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>
+#include <kvilt/detail/engine/read/snapshot_comparison.hpp>
 #include <kvilt/detail/engine/write/write_gate.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 
@@ -239,51 +240,8 @@ private:
     Result<bool> revalidate(const ReadSet& reads) {
         OptimisticCommit later(backend_);
         later.snapshot();
-        for (const Bytes key : reads.keys()) {
-            KVILT_TRY_ASSIGN(same, same_value(key, later.start_->at));
-            if (!same) return false;
-        }
-        if constexpr (P::ordered)
-            for (const auto& [place, ranges] : reads.ranges())
-                for (const Range& range : ranges) {
-                    KVILT_TRY_ASSIGN(same, same_range(place, range, later.start_->at));
-                    if (!same) return false;
-                }
-        std::swap(start_, later.start_);
-        return true;
-    }
-
-    // Whether `key` is the same in the transaction's snapshot and in `later`. Deadlines are compared as well as values,
-    // because a transaction that updates a value writes back the deadline that it read.
-    Result<bool> same_value(Bytes key, const ReadPoint& later) const {
-        kvilt::detail::StoredValue before;
-        kvilt::detail::StoredValue after;
-        KVILT_TRY_ASSIGN(was_present, kvilt::detail::read_stored(backend_, key, {&start_->at}, before));
-        KVILT_TRY_ASSIGN(is_present, kvilt::detail::read_stored(backend_, key, {&later}, after));
-        return was_present == is_present && before.value == after.value && before.deadline == after.deadline;
-    }
-
-    Result<bool> same_range(const ReadSet::Place& place, const Range& range, const ReadPoint& later) const {
-        if constexpr (sharded)
-            if (place.shard)
-                return same_entries(backend_.shard_cursor(*place.shard, range, {&start_->at}),
-                                    backend_.shard_cursor(*place.shard, range, {&later}));
-        if constexpr (Provides<Local, Capability::ordered_placement>)
-            return same_entries(backend_.cursor(range, {&start_->at}, place.rows),
-                                backend_.cursor(range, {&later}, place.rows));
-        else
-            return true; // unreachable: these shards cannot be scanned as a whole
-    }
-
-    template <class Scan>
-    static Result<bool> same_entries(Scan before, Scan after) {
-        bool same = true;
-        for (bool more = true; more && same;) {
-            more = before.next();
-            same = after.next() == more && (!more || (before.key() == after.key() && before.value() == after.value()));
-        }
-        KVILT_TRY(before.status());
-        KVILT_TRY(after.status());
+        KVILT_TRY_ASSIGN(same, SnapshotComparison(backend_, start_->at, later.start_->at).has_same(reads));
+        if (same) std::swap(start_, later.start_);
         return same;
     }
 

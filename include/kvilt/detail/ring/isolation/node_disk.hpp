@@ -221,7 +221,7 @@ private:
         CallKind kind;
         std::uint64_t began_us = steady_us();
         PolledStopwatch age{began_us}; // polled by measure()
-        bool is_for_client = kvilt::detail::NoWait::is_active();
+        bool is_for_client = kvilt::detail::NoWait::is_active() || ClientRequest::current() != nullptr;
         bool has_ended = false;
         std::condition_variable ended{};
     };

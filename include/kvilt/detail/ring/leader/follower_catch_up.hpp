@@ -64,6 +64,16 @@ protected:
             if (replica != leader.node) followers_.push_back({.node = replica, .status = {}, .cursor = {}});
     }
     const Leader& leader() const noexcept { return leader_; }
+    Position target() const noexcept { return target_; }
+
+    // Makes a follower sync before it counts as caught up, even if its WAL does not sync every write.
+    void require_sync() noexcept { syncs_ = true; }
+
+    // Call when this many replicas, including the leader, have reached the target.
+    void note_replicas_at_target(std::size_t replicas) {
+        if (auto* const leases = this->coordinator().leases(); leases != nullptr && replicas >= R::majority)
+            leases->confirm(this->group(), leader_.term, target_.sequence);
+    }
     // Call when the operation looks for another leader. Progress that followers still make under the previous leader no
     // longer counts.
     void drop_target() noexcept {
@@ -180,8 +190,10 @@ private:
     void send_chunk(std::size_t at, const CatchUpChunk& chunk, Bytes cells) {
         followers_[at].step = chunk.step;
         payload::for_each_cell(cells, [this](const payload::Entry&) { ++cells_sent_; });
-        this->ask(followers_[at].node, Purpose::apply_catch_up, round_of(at),
-                  this->group_message(MessageKind::apply_catch_up, leader_), {chunk.encode(), std::string(cells)});
+        Message apply = this->group_message(MessageKind::apply_catch_up, leader_);
+        apply.sync = syncs_;
+        this->ask(followers_[at].node, Purpose::apply_catch_up, round_of(at), apply,
+                  {chunk.encode(), std::string(cells)});
     }
 
     void on_missing_writes(std::size_t at, const Message& reply, const GroupStatus& status) {
@@ -265,6 +277,7 @@ private:
     std::vector<FollowerProgress> followers_{};
     std::uint64_t sessions_ = 0;
     std::uint64_t cells_sent_ = 0;
+    bool syncs_ = false;
 };
 
 } // namespace kvilt::cluster

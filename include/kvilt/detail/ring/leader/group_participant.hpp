@@ -2,13 +2,18 @@
 // docs/decisions/0011-leader-and-followers.md
 #pragma once
 
+#include <kvilt/detail/core/fence.hpp>
 #include <kvilt/detail/ring/leader/catch_up_chunk.hpp>
+#include <kvilt/detail/ring/leader/commit_validator.hpp>
 #include <kvilt/detail/ring/leader/group_state.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
 #include <kvilt/detail/ring/leader/recent_writes.hpp>
+#include <kvilt/detail/ring/leader/replica_pin.hpp>
+#include <kvilt/detail/ring/leader/undo_log.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
 #include <kvilt/env/message.hpp>
 
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <set>
@@ -30,19 +35,24 @@ struct CatchUpSession {
 // 2. The writes of a term are numbered without gaps, and no number is used twice. A node therefore gives up leadership
 //    when it restarts or its WAL fails, because it may have lost writes that it had already numbered.
 // 3. A node appends only writes of its current term, and only while it has all earlier ones.
+// 4. A commit is one write: its cells share a position, and a node stores them atomically. The cells of a complete node
+//    are therefore the result of all writes up to its position, and of no others.
+// 5. An incomplete node serves no reads, and rolls its catch-up back before it leads. If it is torn, it cannot: see
+//    adopt_unordered_writes().
 //
 // Thread-safe under threads::Many; calls are serialized by one mutex, and none of them sends messages.
 template <class P>
 class GroupParticipant {
 public:
     using C = typename P::Conflict;
+    using Pin = ReplicaPin<engine::EngineOf<P>>;
 
     // `shards` are the group's shards. `is_replica` is false if all nodes vote and this node does not replicate the
     // group.
     GroupParticipant(NodeId self, bool is_replica, std::span<const ShardId> shards, GroupId group,
                      ReplicaStore<P>& replica_store, NodeMetadata<P>& metadata, const RecentWrites& recent)
         : self_(self), is_replica_(is_replica), shards_(shards), replica_store_(replica_store),
-          state_(replica_store, metadata, group), recent_(recent) {}
+          state_(replica_store, metadata, group), undo_(replica_store, shards), recent_(recent) {}
 
     Result<void> open() { return state_.open(); }
 
@@ -64,6 +74,7 @@ public:
         const std::lock_guard lock(mutex_);
         recent_ = recent_.part(shards_, shard_of);
         session_.reset();
+        waiting_pins_.clear();
     }
 
     Result<GroupStatus> status() {
@@ -121,6 +132,7 @@ public:
         if (!is_replica_ || state_.voted_for() != Leader{term, self_} || state_.position().term >= term)
             return make_status(false);
         session_.reset();
+        if (state_.fallback()) KVILT_TRY(roll_back());
         TermHistory history = state_.history();
         std::uint64_t floor = state_.position().sequence;
         history.begin(term, floor + 1);
@@ -146,11 +158,8 @@ public:
     Result<GroupStatus> update(const Message& request, [[maybe_unused]] Deadline now, std::string& scratch, Cell& made,
                                Position& before) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
-        KVILT_TRY(state_.reload_after_failure());
-        // A leader that has recovered from a failure has probably been replaced without being able to record that.
-        if (replica_store_.engine().failures() != failures_at_election_ && replica_store_.engine().healthy())
-            step_down();
-        if (leading_term() == 0) return make_status(false);
+        KVILT_TRY_ASSIGN(leads, may_order(request));
+        if (!leads) return make_status(false);
         Result<void> legal;
         Result<bool> present = false;
         if constexpr (C::compares) // otherwise, the write can even replace a value that has become unreadable
@@ -163,6 +172,23 @@ public:
         before = state_.position();
         made = C::make(next_position(), request.write_kind, request.payload, scratch, request.deadline);
         if (auto written = write_as_leader(request.shard, request.key, made); !written && leading_term() != 0)
+            return std::unexpected(std::move(written).error());
+        return make_status(true);
+    }
+
+    // Like update(), for a commit. If its condition holds, it has the position after `before`.
+    Result<GroupStatus> commit(const Message& request, HasExpired has_expired, Verdict& verdict, Position& before) {
+        KVILT_TRY_ASSIGN(lock, lock_for_client());
+        KVILT_TRY_ASSIGN(leads, may_order(request));
+        if (!leads) return make_status(false);
+        resume_recent_writes();
+        const CommitValidator<P> validator(replica_store_, state_, recent_, has_expired);
+        KVILT_TRY_ASSIGN(judged, validator.check(request.shard, request.context));
+        verdict = judged;
+        before = state_.position();
+        if (verdict != Verdict::committed) return make_status(true);
+        const auto write = [&] { return write_commit(next_position(), request.shard, request.payload); };
+        if (auto written = as_leader(write); !written && leading_term() != 0)
             return std::unexpected(std::move(written).error());
         return make_status(true);
     }
@@ -184,16 +210,36 @@ public:
 
     // Appends the write at position `at`, provided that this node is at `before`. The status is `done` if this node
     // then has all writes up to `at`.
-    Result<GroupStatus> replicate(const Leader& leader, Position before, Position at, ShardId shard, Bytes key,
-                                  const Cell& cell) {
+    Result<GroupStatus> replicate(const Leader& leader, Position before, Position at, const Message& request) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY_ASSIGN(accepted, accept_leader(leader));
         if (!accepted) return make_status(false);
         if (make_status(true).has(at)) return make_status(true);
         offered_ = std::max(offered_, at);
         if (state_.incomplete() || state_.position() != before) return make_status(false);
-        KVILT_TRY(write(at, shard, key, cell));
+        KVILT_TRY(request.is_commit ? write_commit(at, request.shard, request.payload)
+                                    : write(at, request.shard, request.key, *request.cell));
         return make_status(true);
+    }
+
+    // ---- snapshots. Call these in a NoWait scope, in which they give up rather than wait for the disk.
+
+    // If this node leads, sets the pin and calls pin_followers() with its position, before any later write is ordered.
+    bool pin_as_leader(Pin& pin, kvilt::detail::FunctionRef<void(Position)> pin_followers) {
+        const auto lock = lock_for_client();
+        if (!lock || leading_term() == 0 || !state_.reload_after_failure()) return false;
+        pin.set(replica_store_.engine());
+        pin_followers(state_.position());
+        return true;
+    }
+
+    // Sets the pin once this node is at exactly the position `at`, which may be never.
+    void pin_at(Position at, const std::shared_ptr<Pin>& pin) {
+        const auto lock = lock_for_client();
+        if (!lock || !state_.reload_after_failure() || state_.incomplete()) return;
+        if (state_.position() == at) return pin->set(replica_store_.engine());
+        std::erase_if(waiting_pins_, [](const WaitingPin& one) { return one.pin.expired(); });
+        if (state_.position() < at && waiting_pins_.size() < waiting_pins_max) waiting_pins_.push_back({at, pin});
     }
 
     // Returns whether this node has rejected a write, and has not caught up since.
@@ -274,7 +320,19 @@ public:
         return make_status(false);
     }
 
+    // Call after a catch-up has ended. The next one would otherwise have to remove its undo records.
+    Result<void> clear_undo_log() {
+        const std::lock_guard lock(mutex_);
+        KVILT_TRY(state_.reload_after_failure());
+        return state_.incomplete() ? Result<void>() : undo_.clear();
+    }
+
 private:
+    struct WaitingPin {
+        Position at;
+        std::weak_ptr<Pin> pin;
+    };
+
     // For calls that may run on a client's thread. The owner of the lock may be waiting for the disk.
     Result<std::unique_lock<typename P::Threads::Mutex>> lock_for_client() const {
         if (!kvilt::detail::lock_unless_stuck(mutex_)) return kvilt::detail::would_wait();
@@ -289,7 +347,8 @@ private:
                 .leader = (leader_known ? known_leader_ : voted_for).node.number,
                 .position = state_.position(),
                 .is_leader = leading_term() != 0,
-                .incomplete = state_.incomplete()};
+                .incomplete = state_.incomplete(),
+                .is_torn = state_.incomplete() && !state_.fallback()};
     }
     Result<GroupStatus> rejected_status() {
         KVILT_TRY_ASSIGN(now, status());
@@ -317,30 +376,80 @@ private:
 
     Position next_position() const noexcept { return {leading_term(), state_.position().sequence + 1}; }
 
-    // Stores a cell that this leader has made for next_position(). Steps down if it is uncertain whether the WAL has
-    // the cell (invariant 2). A leader that has merely refused it can still serve reads.
-    Result<void> write_as_leader(ShardId shard, Bytes key, const Cell& cell) {
-        const Position at = C::position(cell);
-        KVILT_ASSERT(state_.voted_for() == (Leader{at.term, self_})); // invariant 1
+    // Returns whether this node leads. Fails if a fence of the request is broken; the check is atomic with the write.
+    Result<bool> may_order(const Message& request) {
+        KVILT_TRY(state_.reload_after_failure());
+        // A leader that has recovered from a failure has probably been replaced without being able to record that.
+        if (replica_store_.engine().failures() != failures_at_election_ && replica_store_.engine().healthy())
+            step_down();
+        if (leading_term() == 0) return false;
+        for (const kvilt::detail::Fence* const fence : request.fences) KVILT_TRY(fence->check());
+        return true;
+    }
+
+    // Runs write(), which stores the write at next_position(). Steps down if it is uncertain whether the WAL has the
+    // write (invariant 2). A leader that has merely refused it can still serve reads.
+    template <class Write>
+    Result<void> as_leader(Write write) {
+        KVILT_ASSERT(state_.voted_for() == (Leader{leading_term(), self_})); // invariant 1
         const std::uint32_t failures = replica_store_.engine().failures();
-        if (auto written = write(at, shard, key, cell); !written) {
-            if (replica_store_.engine().failures() != failures) step_down();
-            return written;
-        }
-        return {};
+        Result<void> written = write();
+        if (!written && replica_store_.engine().failures() != failures) step_down();
+        return written;
+    }
+
+    Result<void> write_as_leader(ShardId shard, Bytes key, const Cell& cell) {
+        return as_leader([&] { return write(C::position(cell), shard, key, cell); });
     }
 
     Result<void> write(Position at, ShardId shard, Bytes key, const Cell& cell) {
         EngineBatch records;
+        records.add(replica_store_.stored(shard, key), cell);
+        return append(at, records, [&] { note_written(at, shard, key, cell.stamp.size() + cell.value.size()); });
+    }
+
+    Result<void> write_commit(Position at, ShardId shard, Bytes writes) {
+        EngineBatch records;
+        records.reserve(2 * writes.size() + 128);
+        std::string stamp;
+        const bool is_valid = for_each_write(writes, [&](const LogRecord& one) {
+            records.add(replica_store_.stored(shard, one.key()),
+                        C::make(at, one.kind(), one.value(), stamp, DeadlineStamp::read(one.cell())));
+        });
+        if (!is_valid) return failure(Errc::corruption, "commit", "the writes are malformed");
+        return append(at, records, [&] {
+            for_each_write(writes, [&](const LogRecord& one) {
+                note_written(at, shard, one.key(), C::stamp_bytes + one.value().size());
+            });
+        });
+    }
+
+    // Atomically stores the cells of the write at `at`, and then calls note_keys(). If that throws, recent_end_ stays
+    // behind, so the recent writes are forgotten rather than incomplete.
+    template <class NoteKeys>
+    Result<void> append(Position at, EngineBatch& records, NoteKeys note_keys) {
         KVILT_ASSERT(at == (Position{state_.position().term, state_.position().sequence + 1})); // invariant 2
         KVILT_ASSERT(!state_.incomplete() && at.term == state_.voted_for().term);               // invariant 3
-        records.add(replica_store_.stored(shard, key), cell);
         resume_recent_writes();
         KVILT_TRY(state_.advance_to(records, at));
-        replica_store_.tree().mark_dirty(shard, key);
-        recent_.add(at.sequence, shard, key, cell.stamp.size() + cell.value.size());
+        note_keys();
         recent_end_ = at;
+        if (!waiting_pins_.empty()) set_waiting_pins();
         return {};
+    }
+
+    void note_written(Position at, ShardId shard, Bytes key, std::size_t cell_bytes) {
+        replica_store_.tree().mark_dirty(shard, key);
+        recent_.add(at.sequence, shard, key, cell_bytes);
+    }
+
+    // Call when a complete node has a new position.
+    void set_waiting_pins() {
+        std::erase_if(waiting_pins_, [this](const WaitingPin& one) {
+            if (one.at != state_.position()) return one.at < state_.position();
+            if (const auto pin = one.pin.lock()) pin->set(replica_store_.engine());
+            return true;
+        });
     }
 
     // Call before extending recent_. It starts afresh if the position has changed without it, as after a restart.
@@ -352,9 +461,22 @@ private:
 
     bool at_end(const Cursor& cursor) const noexcept { return cursor.shard >= shards_.size(); }
 
-    // Renumbers the cells beyond this node's position, left by an unfinished catch-up, as writes of its own term. The
-    // node has only some of those writes but must keep them, because each may have overwritten an acknowledged write of
-    // the same key. No majority has any of them in order; otherwise a replica that does would have been elected.
+    // Returns to the state before the unfinished catch-up. That includes all writes up to the node's position.
+    Result<void> roll_back() {
+        const typename GroupState<P>::Fallback fallback = *state_.fallback();
+        if (fallback.position != Position{})
+            KVILT_TRY(undo_.roll_back());
+        else
+            for (const ShardId shard : shards_) KVILT_TRY(replica_store_.erase_shard(shard));
+        EngineBatch records;
+        KVILT_TRY(state_.advance_to(records, fallback.position, false, fallback.history));
+        return undo_.clear();
+    }
+
+    // Renumbers the cells beyond the position of a torn node as writes of its own term. The node has only some of those
+    // writes but must keep them, because each may have overwritten an acknowledged write of the same key. This can
+    // break up a commit, so it is the last resort: the node has been repaired from its peers, and has since lost all
+    // that were as recent. No majority has any of the writes in order.
     Result<void> adopt_unordered_writes(std::uint64_t term, std::uint64_t& last) {
         const Position position = state_.position();
         for (const ShardId shard : shards_) {
@@ -399,10 +521,8 @@ private:
         const auto common = state_.history().common(state_.position(), theirs, chunk.to);
         const Position position = common.value_or(state_.position());
         if (position != state_.position() && state_.position().term >= leader.term) return make_status(false);
-        TermHistory ours = state_.history();
-        ours.truncate(position);
-        EngineBatch records;
-        KVILT_TRY(state_.advance_to(records, position, true, ours));
+        if (!state_.incomplete()) KVILT_TRY(undo_.clear());
+        KVILT_TRY(state_.begin_catch_up(position));
         session_ = CatchUpSession{chunk.session, {}};
         return make_status(true);
     }
@@ -414,12 +534,14 @@ private:
         EngineBatch records;
         std::set<std::string, std::less<>> keys;
         KVILT_TRY(add_cells(cells, records, [&](const payload::Entry& entry) { keys.emplace(entry.key); }));
+        std::vector<Bytes> surplus;
         if (chunk.replaces)
             KVILT_TRY(replica_store_.walk(shard, chunk.first.key, false, [&](Bytes key, const Cell&) {
                 if (!to_the_end && key >= chunk.next.key) return false;
-                if (keys.emplace(key).second) records.remove(replica_store_.stored(shard, key));
+                if (const auto [at, is_new] = keys.emplace(key); is_new) surplus.push_back(*at);
                 return true;
             }));
+        for (const Bytes key : surplus) KVILT_TRY(replace_cell(records, shard, key, nullptr));
         if (!keys.empty()) KVILT_TRY(state_.advance_to(records, state_.position(), true));
         for (const std::string& key : keys) replica_store_.tree().mark_dirty(shard, key);
         session_->next = chunk.next;
@@ -438,6 +560,7 @@ private:
         payload::for_each_cell(
             cells, [&](const payload::Entry& entry) { replica_store_.tree().mark_dirty(entry.shard, entry.key); });
         session_.reset();
+        set_waiting_pins();
         if (chunk.step != CatchUpChunk::Step::whole) return make_status(true);
         // The cells are not in order. Dating them all at the end can only make this node send more than it must.
         payload::for_each_cell(cells, [&](const payload::Entry& entry) {
@@ -445,6 +568,20 @@ private:
         });
         recent_end_ = chunk.to;
         return make_status(true);
+    }
+
+    // Adds the replacement of a key's cell, or its removal if `cell` is null, together with its undo record. A node
+    // that had no writes needs none. One that cannot read the old cell is torn from now on, but can still catch up.
+    Result<void> replace_cell(EngineBatch& records, ShardId shard, Bytes key, const Cell* cell) {
+        if (state_.fallback() && state_.fallback()->position != Position{}) {
+            const Result<bool> differs = undo_.save(records, shard, key, cell);
+            if (differs == false) return {};
+            if (!differs && differs.error() != Errc::corruption) return std::unexpected(differs.error());
+            if (!differs) KVILT_TRY(state_.give_up_fallback());
+        }
+        const StoredKey stored = replica_store_.stored(shard, key);
+        cell != nullptr ? records.add(stored, *cell) : records.remove(stored);
+        return {};
     }
 
     // An incomplete follower needs no atomicity, so it writes small batches and leaves only the last in `records`.
@@ -455,7 +592,7 @@ private:
         std::vector<std::pair<ShardId, Bytes>> keys;
         const bool read = payload::for_each_cell(cells, [&](const payload::Entry& entry) {
             valid = valid && C::well_formed(entry.cell);
-            if (valid) records.add(replica_store_.stored(entry.shard, entry.key), entry.cell);
+            if (valid && written) written = replace_cell(records, entry.shard, entry.key, &entry.cell);
             see(entry);
             if (!valid || !written || !state_.incomplete()) return;
             keys.emplace_back(entry.shard, entry.key);
@@ -469,12 +606,15 @@ private:
     }
 
     static constexpr std::size_t adopted_writes_max = 64;
+    static constexpr std::size_t waiting_pins_max = 256; // a follower that lags this far is of little use to a snapshot
 
     NodeId self_;
     bool is_replica_;
     std::span<const ShardId> shards_;
     ReplicaStore<P>& replica_store_;
     GroupState<P> state_;
+    UndoLog<P> undo_;
+    std::vector<WaitingPin> waiting_pins_{};
     RecentWrites recent_;   // followers keep them too, so that a failover needs no scan
     Position recent_end_{}; // the position that recent_ leads up to
     Position synced_{};

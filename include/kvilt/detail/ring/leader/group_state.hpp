@@ -7,6 +7,7 @@
 #include <kvilt/detail/ring/node/replica_store.hpp>
 #include <kvilt/detail/ring/protocol/leader_cache.hpp>
 
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -16,6 +17,7 @@ namespace kvilt::cluster {
 // - vote/G: u64, term << 16 | node. The latest vote; the node rejects leaders of earlier terms.
 // - position/G: position | u8, 1 if incomplete. Written atomically with the cells up to that position.
 // - terms/G: the term history. Written atomically with the first position of a term.
+// - fallback/G: position | term history. The state to which the UndoLog leads back while the node is incomplete.
 //
 // Not thread-safe.
 template <class P>
@@ -35,6 +37,38 @@ public:
     const Position& position() const noexcept { return position_; }
     bool incomplete() const noexcept { return incomplete_; }
     const TermHistory& history() const noexcept { return history_; }
+
+    struct Fallback {
+        Position position{};
+        TermHistory history{};
+    };
+    // Empty unless the node is incomplete. An incomplete node without a fallback is *torn*.
+    const std::optional<Fallback>& fallback() const noexcept { return fallback_; }
+
+    // Marks the node as incomplete at `common`. If it was complete, its state becomes the fallback.
+    Result<void> begin_catch_up(Position common) {
+        TermHistory history = history_;
+        history.truncate(common);
+        EngineBatch records;
+        std::optional<Fallback> fallback = fallback_;
+        if (!incomplete_) {
+            std::string encoded;
+            position_.append_to(encoded);
+            records.put_metadata(StoredKey::own(fallback_record(group_)), encoded + history_.encode());
+            fallback = {position_, history_};
+        }
+        KVILT_TRY(write(records, common, true, &history));
+        fallback_ = std::move(fallback);
+        return {};
+    }
+
+    Result<void> give_up_fallback() {
+        EngineBatch records;
+        records.put_metadata(StoredKey::own(fallback_record(group_)), {});
+        KVILT_TRY(write(records, position_, incomplete_, nullptr));
+        fallback_.reset();
+        return {};
+    }
 
     // Makes the vote durable, along with everything written before it.
     Result<void> set_voted_for(const Leader& leader) {
@@ -69,6 +103,7 @@ private:
         records.put_metadata(StoredKey::own(position_name_), encoded);
         const std::string terms = history == nullptr ? std::string() : history->encode();
         if (history != nullptr) records.put_metadata(StoredKey::own(terms_name_), terms);
+        if (fallback_ && !incomplete) records.put_metadata(StoredKey::own(fallback_record(group_)), {});
         if (auto written = write_batch(replica_store_.engine(), records); !written) {
             loaded_ = false;
             return written;
@@ -76,6 +111,7 @@ private:
         position_ = to;
         incomplete_ = incomplete;
         if (history != nullptr) history_ = TermHistory(*history);
+        if (!incomplete) fallback_.reset();
         return {};
     }
 
@@ -94,6 +130,7 @@ private:
         position_ = {};
         incomplete_ = false;
         history_ = {};
+        fallback_.reset();
         KVILT_TRY(read(vote_record(group_), [&](Bytes value) {
             coding::Reader reader(value);
             voted_for_ = unpack(reader.fixed<std::uint64_t>());
@@ -106,6 +143,12 @@ private:
             valid = valid && reader.done();
         }));
         KVILT_TRY(read(terms_name_, [&](Bytes value) { valid = history_.decode(value) && valid; }));
+        if (incomplete_)
+            KVILT_TRY(read(fallback_record(group_), [&](Bytes value) {
+                coding::Reader reader(value);
+                fallback_ = {Position::decode(reader), {}};
+                valid = reader.ok() && fallback_->history.decode(reader.rest()) && valid;
+            }));
         if (!valid)
             return failure(Errc::corruption, "open node", "the stored vote, log position or term history is malformed");
         loaded_ = true;
@@ -121,6 +164,7 @@ private:
     Position position_{};
     bool incomplete_ = false;
     TermHistory history_{};
+    std::optional<Fallback> fallback_{};
     bool is_vote_durable_ = true;
     bool loaded_ = false;
 };

@@ -281,17 +281,28 @@ private:
         return !among(excluded_, last.node) && std::exchange(completed_term_, last.term) != last.term;
     }
 
-    // Nominates the replica with the latest position. Ties go to the first in preference order.
+    // Nominates the replica with the latest position. Ties go to one that is not torn, and then to the first in
+    // preference order. A torn replica may hold part of a commit, so it leads only if no other can ever do better.
     void elect(std::uint64_t term) {
+        const auto rank = [](const PollReply& one) { return std::pair(one.status.position, !one.status.is_torn); };
         const PollReply* best = nullptr;
         for (const NodeId replica : replicas_)
             for (const PollReply& poll_reply : poll_replies_)
                 if (poll_reply.node == replica && !among(excluded_, replica) &&
-                    (best == nullptr || best->status.position < poll_reply.status.position))
+                    (best == nullptr || rank(*best) < rank(poll_reply)))
                     best = &poll_reply;
-        if (best == nullptr) return give_up();
+        if (best == nullptr || (best->status.is_torn && !has_heard_from_all_replicas())) return give_up();
         if (needed_ < voters_.size() / 2 + 1) term = std::max(term, term_after_loss());
         propose({term, best->node}, best->status.position);
+    }
+
+    // Disregards those that have lost their disks.
+    bool has_heard_from_all_replicas() const {
+        return std::all_of(replicas_.begin(), replicas_.end(), [&](NodeId replica) {
+            const auto is_its = [&](const PollReply& poll_reply) { return poll_reply.node == replica; };
+            return among(non_voters_, replica) ||
+                   (!among(excluded_, replica) && std::any_of(poll_replies_.begin(), poll_replies_.end(), is_its));
+        });
     }
 
     void propose(const Leader& candidate, Position position) {

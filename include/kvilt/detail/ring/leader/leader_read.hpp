@@ -158,7 +158,8 @@ private:
 
     void on_caught_up(NodeId) override {
         if (this->done()) return;
-        if (++summary_.replies >= needed_) this->finish();
+        this->note_replicas_at_target(++summary_.replies);
+        if (summary_.replies >= needed_) this->finish();
     }
     // If the leader went down after it had answered, no follower can catch up with it any more.
     void on_catch_up_failed(NodeId) override {
@@ -220,6 +221,26 @@ private:
 
     Bytes key_;
     CellBuffer cell_{};
+};
+
+// Reads nothing but the leader's position, and so confirms it (Raft's ReadIndex).
+template <class Coordinator>
+class LeaderBarrier final : public LeaderRead<Coordinator> {
+public:
+    LeaderBarrier(Coordinator& coordinator, ShardId shard)
+        : LeaderRead<Coordinator>(coordinator, shard, ConsistencyLevel::standard, "read") {}
+
+    // Valid once the operation has succeeded.
+    const Leader& confirmed() const noexcept { return confirmed_; }
+
+private:
+    void describe(Message& request) const override { request.kind = MessageKind::group_status; }
+    Position keep(const Message& reply, const GroupStatus& status) override {
+        confirmed_ = {status.position.term, reply.from};
+        return status.position;
+    }
+
+    Leader confirmed_{};
 };
 
 // Reads one page of a scan over a shard.

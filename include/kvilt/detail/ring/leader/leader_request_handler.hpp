@@ -86,6 +86,12 @@ public:
         return group ? (*group)->leading_term() : 0;
     }
 
+    // For calls that bypass the messages. Null unless this node would serve a request for the shard.
+    Group* serving_group(ShardId shard) noexcept {
+        if (joined_version_ != coordinator_.placement().placement_version() || members_.lacks(shard)) return nullptr;
+        return groups_[coordinator_.placement().group_of(shard)].get();
+    }
+
     // See GroupParticipant::is_behind(). The result is sorted. The membership must not change during the call.
     std::vector<GroupId> groups_behind() const {
         std::vector<GroupId> behind;
@@ -193,7 +199,7 @@ private:
             if (request.payload.empty()) return read_keys(*group, request, reply, sink);
             break;
         case MessageKind::update:
-            return update(*group, request, reply, sink);
+            return request.is_commit ? commit(*group, request, reply, sink) : update(*group, request, reply, sink);
         case MessageKind::group_status:
             return report_status(*group, request, reply, sink);
         case MessageKind::request_vote: {
@@ -201,6 +207,8 @@ private:
             return answer(*group, group->vote(leader_of(request), at), request, reply, sink);
         }
         case MessageKind::begin_term:
+            if (auto* const leases = coordinator_.leases())
+                leases->begin_term(coordinator_.placement().group_of(request.shard), request.term);
             return answer(*group, group->become_leader(request.term), request, reply, sink);
         case MessageKind::append_write:
             return append_write(*group, request, reply, sink);
@@ -248,8 +256,13 @@ private:
 
     // A request that carries a term comes from a read, which asks whether the term is still current and up to which
     // position this node's writes are durable. The read therefore does not wait for the sync of a write that it does
-    // not return.
+    // not return. A request that names only a leader is for that leader.
     Result<void> report_status(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        if (request.term == 0 && request.leader == coordinator_.self()) {
+            KVILT_TRY_ASSIGN(status, group.status());
+            status.done = status.is_leader;
+            return answer(group, status, request, reply, sink);
+        }
         if (request.term != 0 && syncs_every_write()) {
             KVILT_TRY_ASSIGN(synced, group.synced_status());
             if (synced) {
@@ -267,8 +280,8 @@ private:
         const auto read_cell = [&]() -> Result<void> {
             KVILT_TRY(replica_store_.read(request.shard, request.key, [&](const Cell& found) { cell.assign(found); }));
             if (!cell.cell() || C::deadline(*cell.cell()) == no_deadline) return {};
-            const Deadline now = coordinator_.wall_us();
-            reply.found_expired = C::deadline(*cell.cell()) <= now;
+            const Deadline now = coordinator_.expiry_time();
+            reply.found_expired = coordinator_.has_expired(C::deadline(*cell.cell()), now);
             if (!reply.found_expired || request.leader != coordinator_.self()) return {};
             return group.expire(request.shard, request.key, now, cell);
         };
@@ -297,9 +310,9 @@ private:
 
     // Reports whether the page has expired values. The leader also replaces them with tombstones.
     Result<void> expire_in_page(Group& group, const Message& request, Message& reply, std::string& cells) {
-        const Deadline now = coordinator_.wall_us();
+        const Deadline now = coordinator_.expiry_time();
         payload::for_each_cell(cells, [&](const payload::Entry& entry) {
-            reply.found_expired = reply.found_expired || C::deadline(entry.cell) <= now;
+            reply.found_expired = coordinator_.has_expired(C::deadline(entry.cell), now) || reply.found_expired;
         });
         if (!reply.found_expired || request.leader != coordinator_.self()) return {};
         std::string replaced;
@@ -350,12 +363,32 @@ private:
         std::string scratch;
         Cell made;
         Position before;
-        const Deadline now = C::compares && coordinator_.uses_ttls() ? coordinator_.wall_us() : 0;
+        const Deadline now = C::compares && coordinator_.uses_ttls() ? coordinator_.expiry_time() : 0;
         KVILT_TRY_ASSIGN(status, group.update(request, now, scratch, made, before));
         std::string encoded;
         before.append_to(encoded);
         reply.payload = encoded;
         if (status.done) reply.cell = made;
+        return answer_write(group, status, before, request, reply, sink);
+    }
+
+    // The payload of the reply is: position before the commit | u8 verdict.
+    Result<void> commit(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        Verdict verdict = Verdict::committed;
+        Position before;
+        const auto has_expired = [this](Deadline deadline) { return coordinator_.has_expired(deadline); };
+        KVILT_TRY_ASSIGN(status, group.commit(request, has_expired, verdict, before));
+        std::string encoded;
+        before.append_to(encoded);
+        encoded.push_back(static_cast<char>(verdict));
+        reply.payload = encoded;
+        if (verdict == Verdict::committed) return answer_write(group, status, before, request, reply, sink);
+        send_status(status, reply, sink);
+        return {};
+    }
+
+    Result<void> answer_write(Group& group, const GroupStatus& status, Position before, const Message& request,
+                              Message& reply, ReplySink& sink) {
         reply.sync_deferred =
             request.sync_deferred && P::durable && replica_store_.engine().syncs({.sync = request.sync});
         Result<void> stored;
@@ -375,12 +408,12 @@ private:
     Result<void> append_write(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         coding::Reader reader(request.context);
         const Position before = Position::decode(reader);
-        if (!reader.done() || !request.cell || !C::well_formed(*request.cell))
+        if (!reader.done() || !(request.is_commit || (request.cell && C::well_formed(*request.cell))))
             return failure(Errc::corruption, "follow", "the message is malformed");
-        const Position at = C::position(*request.cell);
+        const Position at = request.is_commit ? before.next() : C::position(*request.cell);
         if (at.term != request.term)
             return failure(Errc::corruption, "follow", "the write belongs to a different term");
-        const auto status = group.replicate(leader_of(request), before, at, request.shard, request.key, *request.cell);
+        const auto status = group.replicate(leader_of(request), before, at, request);
         // The follower reports the gap itself, because a write that has its quorum no longer reads replies.
         if (status && !status->done && coordinator_.lag_observer() != nullptr)
             coordinator_.lag_observer()->note_lagging(coordinator_.self());
@@ -412,7 +445,12 @@ private:
         const auto chunk = CatchUpChunk::decode(request.context);
         if (!chunk) return failure(Errc::corruption, "catch up", "the catch-up data is malformed");
         KVILT_TRY_ASSIGN(status, group.take(leader_of(request), *chunk, request.payload));
-        if (chunk->step != CatchUpChunk::Step::page || !status.done) return answer(group, status, request, reply, sink);
+        if (chunk->step != CatchUpChunk::Step::page || !status.done) {
+            KVILT_TRY(answer(group, status, request, reply, sink));
+            // After the reply, because the group's writes wait for that. On error, the next catch-up clears the log.
+            if (chunk->step == CatchUpChunk::Step::end && status.done) (void)group.clear_undo_log();
+            return {};
+        }
         KVILT_ASSERT(status.incomplete);
         send_status(status, reply, sink);
         return {};

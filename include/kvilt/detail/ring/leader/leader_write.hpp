@@ -1,6 +1,7 @@
-// Writes one key in a ring with leaders.
+// Writes one key, or a multi-key commit, in a ring with leaders.
 #pragma once
 
+#include <kvilt/detail/ring/leader/commit.hpp>
 #include <kvilt/detail/ring/leader/follower_catch_up.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
@@ -15,7 +16,8 @@ namespace kvilt::cluster {
 
 // The leader creates the cell, which fixes its position in the write order, and the coordinator replicates it to the
 // followers. If the leader rejects the write, nothing was written. If its reply is lost, or too few replicas
-// acknowledge the write, the outcome is unknown.
+// acknowledge the write, the outcome is unknown. A commit whose condition fails also succeeds, with a verdict that
+// says so.
 template <class Coordinator>
 class LeaderWrite final : public FollowerCatchUp<Coordinator> {
 public:
@@ -36,8 +38,8 @@ public:
                               "the key's leader is not responding; nothing was written: try again");
         this->fail(Errc::unknown, "write",
                    std::to_string(written_.replicas) + " of " + std::to_string(needed_) +
-                       " required nodes responded; the write may have taken effect or may still do so: read the key "
-                       "before retrying");
+                       " required nodes responded; the write may have taken effect or may still do so: repeat it only "
+                       "if it is idempotent");
     }
 
     const WriteSummary& written() const noexcept { return written_; }
@@ -49,6 +51,7 @@ private:
         auto plan = R::write_plan(request_.level, this->coordinator().replication());
         if (!plan) return this->finish(std::unexpected(std::move(plan).error()));
         needed_ = plan->needed;
+        if (request_.sync) this->require_sync();
         this->set_group(this->coordinator().placement().group_of(shard_));
         if (const std::size_t alive = this->alive_replicas(); alive < needed_)
             return this->fail(Errc::unavailable, "write",
@@ -69,6 +72,12 @@ private:
         update.payload = request_.value;
         update.deadline = request_.deadline;
         update.sync = request_.sync;
+        update.fences = request_.fences;
+        if (const Commit* const commit = request_.commit) {
+            update.is_commit = true;
+            update.context = commit->condition;
+            update.payload = commit->records;
+        }
         // A majority makes a write durable whether or not it includes the leader, so the leader can sync concurrently
         // with its followers (Ongaro's dissertation, section 10.2.1).
         update.sync_deferred = this->coordinator().is_concurrent() && needed_ > R::replication_factor / 2;
@@ -83,7 +92,7 @@ private:
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
         if (sent.purpose == Purpose::append_write) return this->catch_up_if_needed(sent.node, status, !this->done());
         if (sent.purpose == Purpose::confirm) {
-            if (status.has(C::position(*cell_.cell()))) on_caught_up(sent.node);
+            if (status.has(this->target())) on_caught_up(sent.node);
             return;
         }
         if (!status.done) {
@@ -92,10 +101,16 @@ private:
         }
         coding::Reader reader(reply.payload);
         const Position before = Position::decode(reader);
-        if (!reader.ok() || !reply.cell || !C::well_formed(*reply.cell))
+        Commit* const commit = request_.commit;
+        if (commit != nullptr) {
+            commit->verdict = static_cast<Verdict>(reader.fixed<std::uint8_t>());
+            commit->judged_at = before;
+        }
+        if (!reader.ok() || (commit == nullptr && !(reply.cell && C::well_formed(*reply.cell))))
             return this->fail(Errc::corruption, "write", "the leader's response to an update contains no value");
-        cell_.assign(*reply.cell);
-        const Position at = C::position(*reply.cell);
+        if (commit != nullptr && commit->verdict != Verdict::committed) return this->finish();
+        if (commit == nullptr) cell_.assign(*reply.cell);
+        const Position at = commit != nullptr ? before.next() : C::position(*reply.cell);
         this->coordinator().leader_cache().confirm_leader(this->group(), {at.term, sent.node});
         this->end_turn_after_sending();
         this->set_target({at.term, sent.node}, at);
@@ -117,6 +132,8 @@ private:
             append.key = request_.key;
             append.sync = request_.sync;
             append.cell = cell_.cell();
+            append.is_commit = request_.commit != nullptr;
+            if (append.is_commit) append.payload = request_.commit->records;
             this->ask(replica, Purpose::append_write, 0, append, {context, {}});
         }
     }
@@ -149,6 +166,7 @@ private:
     void on_deposed() override {}
 
     void conclude() {
+        if (written_.replicas == R::majority) this->note_replicas_at_target(written_.replicas);
         if (written_.replicas >= needed_) this->finish();
     }
 

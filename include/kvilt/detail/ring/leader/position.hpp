@@ -19,6 +19,8 @@ struct Position {
     std::uint64_t sequence = 0;
 
     static constexpr std::size_t bytes = 16;
+
+    Position next() const noexcept { return {term, sequence + 1}; }
     void append_to(std::string& to) const {
         coding::append(to, term);
         coding::append(to, sequence);
@@ -110,10 +112,12 @@ struct GroupStatus {
     Position position{};
     bool is_leader = false;  // whether this node leads in that term
     bool incomplete = false; // whether it has some of the writes after `position`, but not all
+    bool is_torn = false;    // whether it is incomplete and cannot roll those writes back
 
     // u8 flags | u64 current_term | u32 leader | position
     std::string encode() const {
-        std::string encoded(1, static_cast<char>((done ? 1 : 0) | (is_leader ? 2 : 0) | (incomplete ? 4 : 0)));
+        std::string encoded(
+            1, static_cast<char>((done ? 1 : 0) | (is_leader ? 2 : 0) | (incomplete ? 4 : 0) | (is_torn ? 8 : 0)));
         coding::append(encoded, current_term);
         coding::append(encoded, leader);
         position.append_to(encoded);
@@ -123,6 +127,7 @@ struct GroupStatus {
         coding::Reader reader(encoded);
         const auto flags = reader.fixed<std::uint8_t>();
         GroupStatus status{.done = (flags & 1) != 0, .is_leader = (flags & 2) != 0, .incomplete = (flags & 4) != 0};
+        status.is_torn = (flags & 8) != 0;
         status.current_term = reader.fixed<std::uint64_t>();
         status.leader = reader.fixed<std::uint32_t>();
         status.position = Position::decode(reader);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -13,7 +14,8 @@
 
 namespace kvilt::cluster {
 
-// Holds all writes after the sequence number `floor`. Drops the oldest when the count or byte limit is exceeded.
+// Holds all writes after the sequence number `floor`. Drops the oldest when the count or byte limit is exceeded. The
+// keys of a commit share a sequence number, and count as one write.
 class RecentWrites {
 public:
     RecentWrites(std::size_t count_max, std::size_t bytes_max) : count_max_(count_max), bytes_max_(bytes_max) {}
@@ -28,7 +30,7 @@ public:
     // Call when a catch-up has scanned all keys, and asks for the writes made in the meantime. If some are gone, it
     // scans again. Under a steady load that would never end, so more writes are kept until a scan has succeeded.
     void end_scan(std::uint64_t began_after) noexcept {
-        count_during_scan_ = contains_all_after(began_after) ? 0 : 4 * (floor_ - began_after + writes_.size());
+        count_during_scan_ = contains_all_after(began_after) ? 0 : 4 * (last() - began_after);
     }
 
     // Returns the writes whose keys now belong to `shards`, which must be ascending. The keys may have been in other
@@ -49,8 +51,8 @@ public:
     void add(std::uint64_t sequence, ShardId shard, Bytes key, std::size_t cell_bytes) {
         writes_.push_back({sequence, shard, std::string(key), key.size() + cell_bytes});
         bytes_ += writes_.back().bytes;
-        while (writes_.size() > std::max(count_max_, count_during_scan_) ||
-               (bytes_ > bytes_max_ && writes_.size() > 1)) {
+        while (!writes_.empty() && (sequence - writes_.front().sequence >= std::max(count_max_, count_during_scan_) ||
+                                    (bytes_ > bytes_max_ && writes_.size() > 1))) {
             floor_ = writes_.front().sequence;
             bytes_ -= writes_.front().bytes;
             writes_.pop_front();
@@ -68,7 +70,18 @@ public:
                 visit(write.shard, write.key);
     }
 
+    // The views are valid until the next change.
+    kvilt::detail::LeanVector<Bytes> sorted_keys_after(std::uint64_t sequence) const {
+        kvilt::detail::LeanVector<Bytes> keys;
+        for (auto write = writes_.rbegin(); write != writes_.rend() && write->sequence > sequence; ++write)
+            keys.push_back(write->key);
+        std::sort(keys.begin(), keys.end());
+        return keys;
+    }
+
 private:
+    std::uint64_t last() const noexcept { return writes_.empty() ? floor_ : writes_.back().sequence; }
+
     struct Write {
         std::uint64_t sequence;
         ShardId shard;

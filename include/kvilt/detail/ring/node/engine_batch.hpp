@@ -14,6 +14,7 @@ public:
         grows_ |= !cell.value.empty();
         append(stored_key, cell);
     }
+    void reserve(std::size_t bytes) { bytes_.reserve(bytes); }
     void remove(Bytes stored_key) { append(stored_key, {.kind = Kind::tombstone}); }
     // See Engine::put_metadata.
     void put_metadata(Bytes stored_key, Bytes value) {

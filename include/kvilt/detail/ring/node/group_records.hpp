@@ -16,6 +16,8 @@ namespace kvilt::cluster {
 inline std::string vote_record(GroupId group) { return "vote/" + std::to_string(group); }
 inline std::string position_record(GroupId group) { return "position/" + std::to_string(group); }
 inline std::string terms_record(GroupId group) { return "terms/" + std::to_string(group); }
+inline constexpr std::string_view fallback_prefix = "fallback/";
+inline std::string fallback_record(GroupId group) { return std::string(fallback_prefix) + std::to_string(group); }
 
 // Collects changes to these records and writes them atomically. Not thread-safe; use it only while the node serves no
 // requests.
@@ -27,7 +29,7 @@ public:
     // A group that splits off inherits its parent's vote, position and terms. This is valid because a prefix of the
     // parent's writes is also a prefix of the writes to any subset of its shards.
     Result<void> begin(GroupId group, GroupId parent) {
-        for (const auto name_of : {vote_record, position_record, terms_record}) {
+        for (const auto name_of : {vote_record, position_record, terms_record, fallback_record}) {
             KVILT_TRY_ASSIGN(encoded, read(name_of(parent)));
             KVILT_TRY(replace(name_of(group), std::move(encoded)));
         }
@@ -36,6 +38,7 @@ public:
     // Records that the node has no writes of the group. Its vote is kept.
     Result<void> forget_writes(GroupId group) {
         KVILT_TRY(replace(position_record(group), {}));
+        KVILT_TRY(replace(fallback_record(group), {}));
         return replace(terms_record(group), {});
     }
 

@@ -209,6 +209,30 @@ public:
         }
     }
 
+    // Removes the stored keys in `range` without updating the digests.
+    Result<void> erase_keys(Range range) {
+        return rewrite(std::move(range), [](EngineBatch& records, Bytes key, const Cell&) { records.remove(key); });
+    }
+
+    // Calls add(EngineBatch&, stored key, cell) for each record in `range`, and writes the results in small batches.
+    Result<void> rewrite(Range range, kvilt::detail::FunctionRef<void(EngineBatch&, Bytes, const Cell&)> add) {
+        for (;;) {
+            EngineBatch records;
+            {
+                auto scan = engine_.cursor(range, {}, KeySpace::all);
+                for (typename engine::Scan<typename P::Storage>::Verified verified;
+                     !records.is_large() && scan.next();) {
+                    KVILT_TRY(scan.verify_current(verified));
+                    add(records, scan.key(), scan.cell());
+                    range.from.assign(scan.key()).push_back('\0');
+                }
+                KVILT_TRY(scan.status());
+            }
+            if (records.count() == 0) return {};
+            KVILT_TRY(write_batch(engine_, records));
+        }
+    }
+
     // Calls visit(key, cell) for the records of a shard until it returns false. Iterates forward from `from`, or in
     // reverse from the last key below `from` (from the shard's last key if `from` is empty). Each cell's checksum is
     // verified first, because repair, rebuild and catch-up give the cell a new checksum on another node.
@@ -246,6 +270,30 @@ public:
         return StoredKey::data(shards_.number(shard), key);
     }
     Range stored_range(ShardId shard) const { return range_from(shard, {}); }
+
+    // The same for the shard's undo records.
+    StoredKey undo_key(ShardId shard, Bytes key) const { return StoredKey::undo(shards_.number(shard), key); }
+    Range undo_range(ShardId shard) const {
+        Range range = stored_range(shard);
+        range.from.front() = range.to->front() = StoredKey::undo_space;
+        return range;
+    }
+
+    // ---- reads at a snapshot of the engine
+
+    using Snapshot = typename engine::EngineOf<P>::ReadPoint;
+
+    Result<bool> read_at(const Snapshot& snapshot, ShardId shard, Bytes key, UseCell use) const {
+        return engine_.read(stored(shard, key), {&snapshot}, [&](const Record& record) { use(record.cell); });
+    }
+
+    // Like walk(), for the keys of the shard that lie in `keys`, and with the checks of an ordinary read.
+    Result<void> walk_at(const Snapshot& snapshot, ShardId shard, const Range& keys, bool reverse,
+                         VisitCell visit) const {
+        Range range = range_from(shard, keys.from);
+        if (keys.to) range.to = std::min(*range.to, std::string(Bytes(stored(shard, *keys.to))));
+        return walk_range<WalkFor::client>(std::move(range), {&snapshot}, reverse, visit);
+    }
     engine::EngineOf<P>& engine() noexcept { return engine_; }
     Tree& tree() noexcept { return tree_; }
     const Tree& tree() const noexcept { return tree_; }
@@ -273,9 +321,13 @@ private:
 
     template <WalkFor purpose, class Visit>
     Result<void> walk_for(ShardId shard, Bytes from, bool reverse, Visit visit) const {
-        Range range = reverse ? range_below(shard, from) : range_from(shard, from);
+        return walk_range<purpose>(reverse ? range_below(shard, from) : range_from(shard, from), {}, reverse, visit);
+    }
+
+    template <WalkFor purpose, class Visit>
+    Result<void> walk_range(Range&& range, ReadAt<Snapshot> at, bool reverse, Visit& visit) const {
         if (range.empty()) return {};
-        auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
+        auto scan = engine_.cursor(std::move(range), at, KeySpace::all);
         const auto direction = reverse ? kvilt::detail::Direction::backward : kvilt::detail::Direction::forward;
         for ([[maybe_unused]] typename engine::Scan<typename P::Storage>::Verified verified;
              kvilt::detail::step(scan, direction);) {

@@ -16,12 +16,14 @@ namespace kvilt::cluster {
 // - Data: 1 | u32 shard | key. The shard is big-endian, so that a shard's keys are adjacent and sorted. A shard created
 //   by a split keeps the number that its keys had before: see StoredShards.
 // - Hints: 2 | u32 node | u32 shard | key. Writes held for another node.
+// - Undo records: 3 | u32 shard | key. The cells that an unfinished catch-up has replaced: see UndoLog.
 class StoredKey {
 public:
     static StoredKey own(Bytes name) { return StoredKey(prefix('\0'), name); }
     [[gnu::always_inline]] static StoredKey data(ShardId shard, Bytes key) {
         return StoredKey(prefix('\1', shard), key);
     }
+    static StoredKey undo(ShardId shard, Bytes key) { return StoredKey(prefix(undo_space, shard), key); }
     static StoredKey hint(NodeId node, ShardId shard, Bytes key) {
         return StoredKey(prefix('\2', node.number, shard), key);
     }
@@ -30,6 +32,7 @@ public:
     static StoredKey hints(NodeId node) { return StoredKey(prefix('\2', node.number), {}); }
     static StoredKey all_hints() { return StoredKey(prefix('\2'), {}); }
 
+    static constexpr char undo_space = '\3';
     static constexpr std::size_t data_prefix_bytes = 5;
     static constexpr std::size_t hint_prefix_bytes = 9;
     static Bytes key_of_data(Bytes stored) noexcept { return stored.substr(data_prefix_bytes); }

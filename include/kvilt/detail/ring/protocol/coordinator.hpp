@@ -9,12 +9,14 @@
 #include <kvilt/detail/ring/protocol/election_locks.hpp>
 #include <kvilt/detail/ring/protocol/failure_detector.hpp>
 #include <kvilt/detail/ring/protocol/leader_cache.hpp>
+#include <kvilt/detail/ring/protocol/leader_leases.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
 #include <kvilt/detail/ring/ttl_state.hpp>
 #include <kvilt/env/environment.hpp>
 #include <kvilt/env/network.hpp>
 #include <kvilt/replication/concept.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <string>
 #include <type_traits>
@@ -85,6 +87,20 @@ public:
     // False as long as no cell in the ring has ever had a deadline.
     bool uses_ttls() const noexcept { return ttl_state_ != nullptr && ttl_state_->in_use(); }
     void set_ttl_state(const TtlState<Threads>* ttl_state) noexcept { ttl_state_ = ttl_state; }
+
+    // Null unless the ring has leaders and all its nodes share memory, which they do not in simulations.
+    LeaderLeases<Threads>* leases() const noexcept { return leases_; }
+    void set_leases(LeaderLeases<Threads>* leases) noexcept { leases_ = leases; }
+
+    // The time against which deadlines are checked: see TtlState::latest_expired().
+    Deadline expiry_time() {
+        return leases_ == nullptr ? wall_us() : std::max(wall_us(), ttl_state_->latest_expired());
+    }
+    bool has_expired(Deadline deadline) { return deadline != no_deadline && has_expired(deadline, expiry_time()); }
+    bool has_expired(Deadline deadline, Deadline now) const noexcept {
+        if (deadline <= now && leases_ != nullptr) ttl_state_->note_expired(deadline);
+        return deadline <= now;
+    }
 
     [[gnu::always_inline]] Liveness liveness(NodeId node) const {
         if (node != self_ && !network_.connected(self_, node)) return Liveness::dead;
@@ -181,6 +197,7 @@ private:
     const FailureDetector* failure_detector_ = nullptr;
     ElectionLocks<Threads>* election_locks_ = nullptr;
     LagObserver* lag_observer_ = nullptr;
+    LeaderLeases<Threads>* leases_ = nullptr;
     const TtlState<Threads>* ttl_state_ = nullptr;
     typename Threads::template Atomic<std::uint64_t> wall_seen_us_{0};
     typename Threads::template Atomic<std::uint64_t> fence_epoch_{0};

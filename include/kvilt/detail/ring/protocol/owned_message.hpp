@@ -1,8 +1,11 @@
 // A Message that owns its bytes, so that it can wait in a queue or in a simulated network.
 #pragma once
 
+#include <kvilt/detail/core/fence.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/env/message.hpp>
 
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -17,6 +20,12 @@ public:
         message_.context = context_;
         message_.payload = payload_;
         if (message.cell) set_cell(*message.cell);
+        if (message.fences.empty()) return;
+        for (const kvilt::detail::Fence* const fence : message.fences) {
+            fences_.push_back(fence);
+            fence_owners_.push_back(fence->share());
+        }
+        message_.fences = {fences_.begin(), fences_.size()};
     }
     OwnedMessage(const OwnedMessage&) = delete;
     OwnedMessage& operator=(const OwnedMessage&) = delete;
@@ -48,6 +57,8 @@ private:
     std::string payload_;
     std::string stamp_{};
     std::string value_{};
+    kvilt::detail::LeanVector<const kvilt::detail::Fence*> fences_{};
+    kvilt::detail::LeanVector<std::shared_ptr<const kvilt::detail::Fence>> fence_owners_{};
 };
 
 } // namespace kvilt::cluster

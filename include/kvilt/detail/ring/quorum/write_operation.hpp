@@ -15,6 +15,8 @@
 
 namespace kvilt::cluster {
 
+struct Commit;
+
 // The bytes must stay valid until the operation is done.
 struct WriteRequest {
     Bytes key{};
@@ -25,6 +27,9 @@ struct WriteRequest {
     bool sync = false;
     Deadline deadline = no_deadline;
     const Cell* cell = nullptr; // if set, a policy that needs the current value stores this cell instead of making one
+    // Only in rings with leaders.
+    Commit* commit = nullptr;
+    std::span<const kvilt::detail::Fence* const> fences{};
 };
 
 // Observer for callers that do not need the written cell.
@@ -125,7 +130,7 @@ public:
                         so_far + "; nothing was written: try again when more nodes are running");
         fail(Errc::unknown, "write",
              so_far + (refusal_ ? ", and one rejected the write: " + refusal_reason_ : "") +
-                 "; the write may have taken effect or may still do so: read the key before retrying");
+                 "; the write may have taken effect or may still do so: repeat it only if it is idempotent");
     }
 
     const WriteSummary& written() const noexcept { return written_; }

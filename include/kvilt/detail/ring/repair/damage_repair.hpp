@@ -370,6 +370,7 @@ private:
         auto records = own().all_metadata();
         for (const char* name : {"incarnation", "borrowed", "closed", "ended", "digests", "time", "whole"})
             records.erase(name);
+        std::erase_if(records, [](const auto& record) { return record.first.starts_with(fallback_prefix); }); // no undo
         if (cluster_.ttl_state().in_use()) records.erase("expiry"); // so that the new manifest is marked too
         if constexpr (Ring::has_member_table) records["members"] = members_record();
         for (const auto& [group, progress] : groups_) {

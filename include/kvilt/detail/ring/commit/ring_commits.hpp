@@ -1,0 +1,167 @@
+// The atomic writes of a ring with leaders: batches, conditional writes and range erasure.
+// docs/design/ring_commits.md
+#pragma once
+
+#include <kvilt/core/batch.hpp>
+#include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/backend/work_timer.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/ring/client/metadata_levels.hpp>
+#include <kvilt/detail/ring/commit/leader_reads.hpp>
+#include <kvilt/detail/ring/commit/partition_scope.hpp>
+#include <kvilt/detail/ring/key_context.hpp>
+#include <kvilt/detail/txn/transaction_backend.hpp>
+#include <kvilt/ring/request_options.hpp>
+
+#include <algorithm>
+#include <optional>
+
+namespace kvilt::cluster {
+
+// A view of the cluster, with the same thread safety.
+template <class Ring>
+class RingCommits {
+public:
+    explicit RingCommits(Cluster<Ring>& cluster) noexcept : cluster_(cluster) {}
+
+    // Writes the batch if the condition holds, or unconditionally if it is null.
+    Result<bool> commit(const Batch& batch, const AllEqual* condition, const RingWriteOptions& options,
+                        StoreCall call = StoreCall::batch) const {
+        KVILT_TRY(check(batch, options));
+        if (batch.erases_ranges()) return commit_with_ranges(batch, condition, options);
+        if (batch.empty() && condition == nullptr) return unwritten(true, options);
+        PartitionScope<Ring> scope = scope_of(batch);
+        std::optional<CommitCondition> encoded;
+        if (condition != nullptr) {
+            for (const ExpectedValue& one : condition->values) scope.add(one.key);
+            encoded.emplace(*condition);
+        }
+        KVILT_TRY_ASSIGN(key, scope.key());
+        for (;;) {
+            Commit commit{.condition = encoded ? encoded->bytes() : Bytes(), .call = call};
+            KVILT_TRY(send(key, batch, commit, options));
+            if (commit.verdict == Verdict::committed) return true;
+            KVILT_TRY_ASSIGN(is_confirmed, LeaderReads<Ring>(cluster_).confirm(key, commit.judged_at));
+            if (is_confirmed) return unwritten(false, options);
+        }
+    }
+
+    // Without a `deadline`, the key keeps its own. The followers need to know which that is, so it is read first, and
+    // becomes part of the condition.
+    Result<bool> compare_and_set(Bytes key, std::optional<Bytes> value, const Equals& expected,
+                                 std::optional<Deadline> deadline, const RingWriteOptions& options,
+                                 Batch&& fenced) const {
+        KVILT_TRY(check_sizes(key.size(), value.value_or(Bytes()).size()));
+        KVILT_TRY(check(fenced, options));
+        const ExpectedValue values[] = {{key, expected.value}};
+        for (;; fenced.clear_records()) {
+            kvilt::detail::Comparison found{expected.value};
+            if (expected.value && cluster_.ttl_state().in_use()) {
+                KVILT_TRY(found.read(cluster_, key));
+                if (!found.equal) return unwritten(false, options);
+            }
+            const DeadlineStamp stamp(deadline.value_or(found.deadline));
+            fenced.add({.key = key,
+                        .cell = value ? Cell{.stamp = stamp.bytes(), .value = *value} : Cell{.kind = Kind::tombstone}});
+            const AllEqual condition{values, found.deadline};
+            KVILT_TRY_ASSIGN(written, commit(fenced, &condition, options, StoreCall::compare_and_set));
+            if (written || !expected.value || !cluster_.ttl_state().in_use()) return written;
+        }
+    }
+
+    static PartitionScope<Ring> scope_of(const Batch& batch) {
+        PartitionScope<Ring> scope;
+        if constexpr (!Ring::commits_any_keys)
+            batch.for_each([&](const LogRecord& record) { scope.add(record.key()); });
+        return scope;
+    }
+
+    Result<void> check(const Batch& batch, const RingWriteOptions& options) const {
+        KVILT_TRY(batch.check());
+        KVILT_TRY(batch.check_fences());
+        KVILT_TRY(Cluster<Ring>::Engine::check_sync({.sync = options.sync}));
+        KVILT_TRY(Ring::Replication::write_plan(options.level, cluster_.options().replication));
+        if (!options.context.empty()) return unchecked_context();
+        return {};
+    }
+
+    // Sends the batch to the leader of `key`. Unless that fails, `commit` then has the verdict.
+    Result<void> send(Bytes key, const Batch& batch, Commit& commit, const RingWriteOptions& options) const {
+        commit.records = batch.bytes();
+        WriteRequest request{.key = key, .level = options.level, .sync = options.sync, .commit = &commit};
+        bool changes_catalogue = false;
+        batch.for_each([&](const LogRecord& record) {
+            if (record.kind() == Kind::tombstone)
+                cluster_.upkeep().has_tombstones.store(true, std::memory_order_relaxed);
+            request.deadline = std::min(request.deadline, DeadlineStamp::read(record.cell()));
+            changes_catalogue = changes_catalogue || is_definition_key(record.key());
+        });
+        if (changes_catalogue) protect_catalogue(request);
+        kvilt::detail::LeanVector<const kvilt::detail::Fence*> fences;
+        for (const auto& fence : batch.fences()) fences.push_back(fence.get());
+        request.fences = {fences.begin(), fences.size()};
+        const Result<WriteSummary> sent = cluster_.replicate(request, cluster_.front());
+        if (request.deadline != no_deadline) cluster_.ttl_state().note_deadline(request.deadline);
+        if (!sent) return std::unexpected(sent.error());
+        return {};
+    }
+
+private:
+    // Id sequences are in the catalogue too, but they change with the rows.
+    static bool is_definition_key(Bytes key) noexcept {
+        return is_row_key(key) && is_in_catalogue(key) && !key.starts_with(sequence_key_prefix);
+    }
+
+    // A failover must not lose an entry, and neither must a power loss that other groups survive with its rows.
+    void protect_catalogue(WriteRequest& request) const {
+        if (request.level == ConsistencyLevel::standard && !Ring::Replication::provides.has(Capability::linearizable))
+            request.level = MetadataLevels::of<Ring>(false).write;
+        request.sync = request.sync || (Ring::P::durable && !Ring::commits_any_keys);
+    }
+
+    Result<bool> unwritten(bool result, const RingWriteOptions& options) const {
+        if (options.sync) KVILT_TRY(cluster_.sync());
+        return result;
+    }
+
+    // A ring has no range tombstones, so a transaction erases each key of the ranges.
+    [[gnu::noinline]] Result<bool> commit_with_ranges([[maybe_unused]] const Batch& batch,
+                                                      [[maybe_unused]] const AllEqual* condition,
+                                                      [[maybe_unused]] const RingWriteOptions& options) const {
+        if constexpr (Ring::commits_any_keys) {
+            for (kvilt::detail::LeaseClock::duration longest{};;) {
+                const kvilt::detail::WorkTimer timer;
+                kvilt::detail::TransactionBackend<Cluster<Ring>> attempt(cluster_);
+                if (longest.count() != 0) attempt.hold_back_writers(longest);
+                KVILT_TRY_ASSIGN(holds, condition ? kvilt::detail::all_equal(attempt, *condition) : Result<bool>(true));
+                if (!holds) return unwritten(false, options);
+                KVILT_TRY(replay(batch, attempt));
+                longest = std::max({longest, timer.elapsed(), kvilt::detail::LeaseClock::duration(1)});
+                KVILT_TRY_ASSIGN(committed, attempt.try_commit({.sync = options.sync}));
+                if (committed) return true;
+                KVILT_TRY(batch.check_fences());
+            }
+        } else {
+            return failure(Errc::invalid_argument, "commit",
+                           "a partitioned ring cannot erase a range of keys atomically: erase the keys one by one");
+        }
+    }
+
+    template <class Transaction>
+    static Result<void> replay(const Batch& batch, Transaction& attempt) {
+        Batch one;
+        for (const auto& fence : batch.fences()) one.require(*fence);
+        Result<void> done;
+        batch.for_each([&](const LogRecord& record) {
+            if (!done) return;
+            one.clear_records();
+            one.add(record.record());
+            done = one.erases_ranges() ? attempt.erase_ranges(one, {}) : attempt.commit(one, Always(), {});
+        });
+        return done;
+    }
+
+    Cluster<Ring>& cluster_;
+};
+
+} // namespace kvilt::cluster

@@ -1,0 +1,77 @@
+// Checks the condition of a commit on the leader.
+// docs/design/ring_commits.md
+#pragma once
+
+#include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/ring/leader/commit.hpp>
+#include <kvilt/detail/ring/leader/group_state.hpp>
+#include <kvilt/detail/ring/leader/recent_writes.hpp>
+#include <kvilt/detail/ring/node/replica_store.hpp>
+
+#include <algorithm>
+
+namespace kvilt::cluster {
+
+using HasExpired = kvilt::detail::FunctionRef<bool(Deadline)>;
+
+// The group must not change until the commit has been written. A read set is checked against the keys of the recent
+// writes alone, so a transaction that has scanned a large range does not keep other writers waiting.
+template <class P>
+class CommitValidator {
+public:
+    // `recent` must lead up to the position of `state`.
+    CommitValidator(const ReplicaStore<P>& replica_store, const GroupState<P>& state, const RecentWrites& recent,
+                    HasExpired has_expired)
+        : replica_store_(replica_store), state_(state), recent_(recent), has_expired_(has_expired) {}
+
+    Result<Verdict> check(ShardId shard, Bytes condition) const {
+        if (condition.empty()) return Verdict::committed;
+        coding::Reader terms(condition);
+        const auto type = static_cast<CommitCondition::Type>(terms.fixed<std::uint8_t>());
+        const auto deadline = terms.fixed<Deadline>();
+        KVILT_TRY_ASSIGN(verdict, type == CommitCondition::Type::values ? check_values(shard, deadline, terms)
+                                                                        : check_reads(deadline, terms));
+        if (!terms.ok()) return failure(Errc::corruption, "commit", "the condition is malformed");
+        return verdict;
+    }
+
+private:
+    using C = typename P::Conflict;
+
+    Result<Verdict> check_values(ShardId shard, Deadline first_deadline, coding::Reader& terms) const {
+        for (bool is_first = true; terms.ok() && !terms.rest().empty(); is_first = false) {
+            const CommitCondition::Term term = CommitCondition::read_term(terms);
+            bool is_equal = !term.second;
+            KVILT_TRY(replica_store_.read_cold(shard, term.key, [&](const Cell& cell) {
+                if (C::values(cell) == 0 || has_expired_(C::deadline(cell))) return;
+                is_equal = term.second == cell.value && (!is_first || C::deadline(cell) == first_deadline);
+            }));
+            if (!is_equal) return Verdict::mismatch;
+        }
+        return Verdict::committed;
+    }
+
+    Result<Verdict> check_reads(Deadline read_until, coding::Reader& terms) const {
+        const Position snapshot = Position::decode(terms);
+        if (has_expired_(read_until)) return Verdict::conflict;
+        if (!state_.history().contains(snapshot, state_.position()) || !recent_.contains_all_after(snapshot.sequence))
+            return Verdict::too_old;
+        const kvilt::detail::LeanVector<Bytes> written = recent_.sorted_keys_after(snapshot.sequence);
+        while (!written.empty() && terms.ok() && !terms.rest().empty()) {
+            const CommitCondition::Term read = CommitCondition::read_term(terms);
+            const Bytes* const first = std::lower_bound(written.begin(), written.end(), read.key);
+            if (first == written.end()) continue;
+            if (read.is_one_key() ? *first == read.key : !read.second || *first < *read.second)
+                return Verdict::conflict;
+        }
+        return Verdict::committed;
+    }
+
+    const ReplicaStore<P>& replica_store_;
+    const GroupState<P>& state_;
+    const RecentWrites& recent_;
+    HasExpired has_expired_;
+};
+
+} // namespace kvilt::cluster

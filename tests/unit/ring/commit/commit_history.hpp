@@ -1,0 +1,360 @@
+// One seeded history of interleaved transactions on a table with indexes, on a real ring whose nodes crash, lose power,
+// are cut off, get disk errors, lose their disks and are replaced.
+#pragma once
+
+#include <kvilt/ring.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world.hpp>
+#include <kvilt/transaction.hpp>
+
+#include "commit_model.hpp"
+#include "faulty_links.hpp"
+#include "planted_bugs.hpp"
+#include <array>
+#include <string>
+
+namespace commits {
+
+using namespace kvilt;
+
+struct Counts {
+    std::uint64_t commits = 0, conflicts = 0, unknown = 0, power_losses = 0, moves = 0, rebuilds = 0, rollbacks = 0;
+};
+
+template <class S>
+class History {
+public:
+    History(std::uint64_t seed, Bug bug, Counts& counts)
+        : random_(seed), world_(std::make_unique<MemoryWorld>(MemoryWorld::Options{.seed = seed})), bug_(bug),
+          counts_(counts) {
+        options_.partition.nodes = is_partitioned ? 4 : 3;
+        options_.log.segment_bytes_min = 16_KiB;
+        options_.memtable.bytes_max = 64_KiB << random_.below(3);
+        options_.replication.recent_writes_max = random_.below(2) == 0 ? 1 + random_.below(3) : 256;
+        options_.replication.catch_up_page_bytes = 1 + random_.below(300);
+        links_.before = [this](cluster::OwnedMessage& request) { intercept(request); };
+        links_.after = [this](const Message& request) { after_delivery(request); };
+    }
+
+    // Returns the first violation, or an empty string.
+    std::string run() {
+        try {
+            open();
+            store_->sync().value(); // the table itself must last
+            for (int step = 0; step < 160; ++step) {
+                is_at_risk_ = random_.below(100) >= 14;
+                is_at_risk_ ? act() : disturb();
+            }
+            is_at_risk_ = false;
+            heal();
+            observe(true);
+            admin().repair().value();
+            require(admin().differences().value() == 0, "the replicas differ after a repair");
+        } catch (const Violation& violation) {
+            return violation.what;
+        } catch (const std::bad_expected_access<Error>& failed) {
+            return "unexpected error: " + failed.error().message();
+        }
+        return {};
+    }
+
+private:
+    using Rows = Table<Row, PrimaryKey<&Row::branch, &Row::id>, Index<&Row::branch, &Row::tag>,
+                       UniqueIndex<&Row::branch, &Row::version>, S>;
+    static constexpr bool is_partitioned = S::template has<Capability::partition_commits>;
+    static constexpr bool always_syncs = S::Composition::must_sync;
+    static constexpr int branch = 7, ids = 5, tags = 3;
+
+    struct Violation {
+        std::string what;
+    };
+    struct Client {
+        Transaction<S> transaction{};
+        Trace trace{};
+        std::optional<States> at_snapshot{};
+    };
+
+    static void require(bool holds, const std::string& violation) {
+        if (!holds) throw Violation{violation};
+    }
+    int below(int end) { return static_cast<int>(random_.below(static_cast<std::uint64_t>(end))); }
+    auto admin() { return store_->cluster(); }
+    auto& ring() { return detail::BackendAccess::backend(*store_); }
+
+    void open() {
+        store_.emplace(S::open("ring", options_, world_->environment()).value());
+        rows_.emplace(Rows::open(*store_, "rows").value());
+        shard_ = find_shard();
+        links_.install(ring());
+    }
+
+    ShardId find_shard() {
+        std::string key = collections::rows_of(collections::catalogue_of(*store_)->find("rows")->entry);
+        typed::append_key_part(key, branch);
+        append_placed_bytes(key, key.size());
+        return static_cast<ShardId>(ring().shard_index(key));
+    }
+
+    // ---- clients
+
+    // Any request may fail during a fault, but never with an error that speaks of damaged data.
+    template <class T>
+    bool succeeded(const T& result) {
+        if (result.has_value()) return true;
+        require(result.error() != Errc::corruption && result.error() != Errc::invalid_argument &&
+                    result.error() != Errc::exists,
+                result.error().message());
+        return false;
+    }
+
+    Row next_row(int id) { return {branch, id, below(tags), ++versions_}; }
+
+    template <class View>
+    bool read(const View& rows, Read& read) {
+        const auto add = [&](const auto& found) {
+            if (!succeeded(found)) return false;
+            for (const Row& row : found->rows) read.seen.emplace(row.id, row);
+            return true;
+        };
+        if (read.tag) return add(rows.template by<&Row::branch, &Row::tag>(branch, *read.tag).page());
+        if (!read.id) return add(rows.query(branch).page());
+        const auto row = rows.get(branch, *read.id);
+        if (succeeded(row) && *row) read.seen.emplace(*read.id, **row);
+        return row.has_value();
+    }
+
+    void act() {
+        const int choice = below(100);
+        if (choice < 6) return observe(false);
+        if (choice < 12) return get();
+        if (choice < 20) return update();
+        Client& client = clients_[random_.below(clients_.size())];
+        if (!client.transaction.is_open()) client = {begin_transaction(*store_).value()};
+        if (client.trace.writes() && choice < 65) return commit(client);
+        if (!step(client, choice % 5)) client = {};
+    }
+
+    bool step(Client& client, int kind) {
+        auto rows = client.transaction.in(*rows_);
+        if (!client.at_snapshot) client.at_snapshot = model_.current();
+        const int id = below(ids);
+        Read one = kind == 0 ? Read() : kind == 1 ? Read{.tag = below(tags)} : Read{.id = id};
+        if (!read(rows, one)) return false;
+        const bool exists = !one.seen.empty();
+        client.trace.add(std::move(one));
+        require(!client.trace.run_on(*client.at_snapshot).empty(), "a transaction has read no single state");
+        if (kind < 3) return true;
+        const auto row = kind == 4 && exists ? std::nullopt : std::optional(next_row(id));
+        client.trace.write(id, row);
+        return succeeded(row ? rows.put(*row) : rows.erase(branch, id));
+    }
+
+    void commit(Client& client) {
+        const bool sync = below(4) == 0;
+        note_outcome(client.trace, client.transaction.commit({.sync = sync}), sync);
+    }
+
+    void note_outcome(const Trace& trace, const Result<void>& outcome, bool sync) {
+        if (succeeded(outcome)) {
+            ++counts_.commits;
+            require(model_.committed(trace, sync || always_syncs), "a commit has overlooked an earlier one");
+        } else if (outcome.error() == Errc::unknown) {
+            ++counts_.unknown;
+            model_.may_have_committed(trace);
+        } else {
+            counts_.conflicts += outcome.error() == Errc::conflict;
+        }
+    }
+
+    // A conditional commit. Another write comes between its read and its commit.
+    void update() {
+        const int id = below(ids);
+        Trace trace;
+        bool interferes = below(2) == 0;
+        const auto updated = rows_->update(branch, id, [&](std::optional<Row>& row) {
+            if (std::exchange(interferes, false)) put(id);
+            trace = {};
+            trace.add({.id = id, .seen = row ? State{{id, *row}} : State()});
+            row = next_row(id);
+            trace.write(id, row);
+        });
+        note_outcome(trace, updated.has_value() ? Result<void>() : std::unexpected(updated.error()), false);
+    }
+
+    void put(int id) {
+        Trace trace;
+        const Row row = next_row(id);
+        trace.write(id, row);
+        const auto written = rows_->put(row);
+        note_outcome(trace, written ? Result<void>() : std::unexpected(written.error()), false);
+    }
+
+    void get() {
+        Read one{.id = below(ids)};
+        if (!read(*rows_, one)) return;
+        Trace trace;
+        trace.add(std::move(one));
+        require(!trace.run_on(model_.current()).empty(), "a get has returned a stale or uncommitted row");
+    }
+
+    // Reads all rows, and both indexes, in one snapshot.
+    void observe(bool must_succeed) {
+        auto transaction = begin_transaction(*store_).value();
+        const auto rows = transaction.in(*rows_);
+        Read all;
+        bool is_read = read(rows, all);
+        if (is_read) require(model_.observed(all.seen, always_syncs), "a snapshot has a lost or partial commit");
+        for (int tag = 0; tag < tags && is_read; ++tag) {
+            Read tagged{.tag = tag};
+            is_read = read(rows, tagged);
+            require(!is_read || tagged.seen == tagged.run_on(all.seen), "an index differs from the rows");
+        }
+        const auto unique = rows.template by<&Row::branch, &Row::version>(branch).count();
+        if (is_read && succeeded(unique)) require(*unique == all.seen.size(), "the unique index differs from the rows");
+        require(!must_succeed || (is_read && unique.has_value()), "the healed ring cannot be read");
+    }
+
+    // ---- faults
+
+    // Mostly a replica of the partition.
+    NodeId any_node() {
+        const auto replicas = ring().placement().replicas(shard_);
+        if (below(5) != 0) return replicas[random_.below(replicas.size())];
+        const auto nodes = admin().nodes();
+        return nodes[random_.below(nodes.size())].node;
+    }
+
+    // Bypasses ClusterAdmin, which must not be called from inside a request.
+    void isolate(NodeId node) {
+        for (NodeId other{0}; other.number < ring().network().size(); ++other.number)
+            if (other != node) ring().network().cut(node, other);
+    }
+
+    void disturb() {
+        const int choice = below(100);
+        if (choice < 12) return (void)admin().crash(any_node());
+        if (choice < 22) return isolate(any_node());
+        if (choice < 40) return void(cut_after_ = 1 + below(8));
+        if (choice < 48) return void(links_.loss_percent = 10 * static_cast<unsigned>(below(3)));
+        if (choice < 53) return links_.deliver_late();
+        if (choice < 60) return fail_disk();
+        if (choice < 64) return lose_power();
+        if (choice < 67) return change_members();
+        if (choice < 69) return lose_disk();
+        if (choice < 73) return (void)admin().repair();
+        if (choice < 84) return admin().heal_all();
+        if (choice < 92) return (void)admin().start(any_node());
+        reconnect();
+    }
+
+    // One disk at a time, because an unsynced write may be on only two.
+    void fail_disk() {
+        if (std::exchange(has_bad_disk_, true)) return;
+        world_->inject({.kind = below(2) == 0 ? CallKind::write : CallKind::sync,
+                        .call = 1 + random_.below(4),
+                        .os_code = below(2) == 0 ? EIO : ENOSPC,
+                        .for_ever = below(2) == 0,
+                        .bytes_done = random_.below(100),
+                        .path = "node-" + std::to_string(any_node().number) + "/"});
+    }
+
+    void reconnect() {
+        cut_after_ = 0;
+        links_.loss_percent = 0;
+        admin().heal_all();
+        for (const NodeStatus& node : admin().nodes()) (void)admin().start(node.node);
+    }
+
+    void heal() {
+        world_->clear_faults();
+        reconnect();
+        if (std::exchange(has_bad_disk_, false)) (void)store_->resume();
+        (void)admin().continue_moves();
+        admin().repair().value();
+    }
+
+    void lose_power() {
+        ++counts_.power_losses;
+        std::unique_ptr<MemoryWorld> next = world_->crash(CrashChoice::seeded(random_.next(), 50));
+        cut_after_ = 0;
+        links_.loss_percent = 0;
+        links_.forget_late();
+        has_bad_disk_ = false;
+        rows_.reset();
+        store_.reset();
+        world_ = std::move(next);
+        model_.lose_unsynced();
+        open();
+    }
+
+    // Transactions stay open meanwhile, and the move itself may be interrupted.
+    void change_members() {
+        heal();
+        ++counts_.moves;
+        cut_after_ = below(2) * (1 + below(30));
+        if (admin().nodes().size() == (is_partitioned ? 4U : 3U)) (void)admin().join();
+        links_.install(ring());
+        (void)admin().leave(any_node());
+        links_.forget_late();
+    }
+
+    void lose_disk() {
+        heal();
+        ++counts_.rebuilds;
+        const NodeId node = any_node();
+        admin().crash(node).value();
+        put(below(ids));
+        admin()
+            .replace(node, {.directory = "new-" + std::to_string(++versions_) + "-node-" + std::to_string(node.number)})
+            .value();
+    }
+
+    // ---- inside a request
+
+    void intercept(cluster::OwnedMessage& request) {
+        const Message& message = request.message();
+        if (message.kind == MessageKind::begin_term) note_rollback(message);
+        plant(bug_, request);
+    }
+
+    void note_rollback(const Message& begin_term) {
+        auto* const member = ring().node_slot(begin_term.to).member();
+        auto* const group = member != nullptr ? member->serving_group(begin_term.shard) : nullptr;
+        if (group == nullptr || !group->status().value_or(cluster::GroupStatus()).incomplete) return;
+        ++counts_.rollbacks;
+        auto& store = member->replica_store();
+        if (bug_ == Bug::undo_log_lost) (void)store.erase_keys(store.undo_range(shard_));
+    }
+
+    // Cuts off the leader, or sometimes the receiver, between two messages of a request.
+    void after_delivery(const Message& request) {
+        if (bug_ == Bug::lease_before_majority && request.kind == MessageKind::update)
+            ring().front_coordinator().leases()->confirm(ring().placement().group_of(request.shard), request.term, ~0U);
+        const bool is_page =
+            request.kind == MessageKind::apply_catch_up && request.shard == first_shard() && is_at_risk_;
+        if (!is_page && (cut_after_ == 0 || --cut_after_ != 0)) return;
+        if (is_page && below(4) != 0) return;
+        if (is_page) ring().network().heal_all(); // so that the follower can be elected
+        isolate(request.leader != no_node && below(4) != 0 ? request.leader : request.to);
+    }
+
+    ShardId first_shard() { return ring().placement().first_shard(ring().placement().group_of(shard_)); }
+
+    sim::DeterministicRandom random_;
+    FaultyLinks links_{random_};
+    std::unique_ptr<MemoryWorld> world_;
+    typename S::Options options_{};
+    std::optional<S> store_{};
+    std::optional<Rows> rows_{};
+    std::array<Client, 3> clients_{};
+    Model model_{};
+    Bug bug_;
+    Counts& counts_;
+    ShardId shard_ = 0;
+    int versions_ = 0;
+    int cut_after_ = 0;       // the number of messages after which a node is cut off
+    bool is_at_risk_ = false; // whether a leader may be cut off while it catches up a follower
+    bool has_bad_disk_ = false;
+};
+
+} // namespace commits

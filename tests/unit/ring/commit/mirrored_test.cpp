@@ -1,0 +1,344 @@
+// presets::Mirrored behind a Database: the features of a single store, and what a program can do about its disks.
+#include <kvilt/backup.hpp>
+#include <kvilt/changes.hpp>
+#include <kvilt/copy.hpp>
+#include <kvilt/database/handle.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/monitoring.hpp>
+#include <kvilt/ring/presets.hpp>
+
+#include "../../env/temporary_directory.hpp"
+#include "../../error_of.hpp"
+#include "../ring.hpp"
+#include "faulty_links.hpp"
+#include <atomic>
+#include <thread>
+
+namespace mirrored {
+
+using namespace kvilt;
+using namespace std::chrono_literals;
+using presets::Mirrored;
+
+struct User {
+    int id = 0;
+    std::string name{};
+    int city = 0;
+};
+using Users = Table<User, PrimaryKey<&User::id>, AutoIncrement, UniqueIndex<&User::name>, Index<&User::city>>;
+using Accounts = Map<int, int>;
+
+struct Fixture {
+    explicit Fixture(Mirrored::Options chosen = {}) : options(std::move(chosen)) {}
+
+    Database open(const std::string& directory = "bank") {
+        return Mirrored::open(directory, options, world.environment()).value();
+    }
+    auto admin() { return cluster_of(db).value(); }
+
+    MemoryWorld world{};
+    Mirrored::Options options;
+    Database db = open();
+};
+
+// For tests that look inside the ring.
+struct Inside {
+    explicit Inside(std::size_t recent_writes_max = 256)
+        : store(Mirrored::open("bank",
+                               {.replication = {.recent_writes_max = recent_writes_max, .catch_up_page_bytes = 1}},
+                               world.environment())
+                    .value()) {
+        links.install(ring());
+        write_all("0");
+    }
+
+    detail::BackendIn<Mirrored>& ring() { return detail::BackendAccess::backend(store); }
+    NodeId leader() { return ring().front_coordinator().leader_cache().leader(ring().placement().group_of(0))->node; }
+    void cut_off(NodeId node) { ring().network().cut(ring().front(), node); }
+    Result<void> write_all(const std::string& value) {
+        Batch batch;
+        for (const char* key : {"a", "b", "c", "d"}) batch.put(key, value);
+        return store.apply(batch);
+    }
+    std::string read_all() {
+        std::string all;
+        for (const auto& [key, value] : store.scan()) all += value;
+        return all;
+    }
+
+    MemoryWorld world{};
+    sim::DeterministicRandom random{1};
+    commits::FaultyLinks links{random};
+    Mirrored store;
+};
+
+TEST_CASE("a mirrored database has indexes, sequences, TTLs and transactions, and keeps them when it is reopened") {
+    Fixture f;
+    {
+        auto users = Users::open(f.db, "users").value();
+        CHECK(users.insert({0, "ann", 1}).value() == 1);
+        CHECK(error_of(users.insert({0, "ann", 2})) == Errc::exists);
+        transact(f.db, [&](auto& t) {
+            t.in(users).insert({0, "bob", 1}).value();
+            t.in(users).insert({0, "eve", 1}, {.expires_in = 1h}).value();
+        }).value();
+        CHECK(users.by<&User::city>(1).count().value() == 3);
+    }
+    f.db.close().value();
+    f.db = f.open();
+    auto users = Users::open(f.db, "users").value();
+    const int eve = users.by<&User::name>("eve").first().value()->id;
+    CHECK(users.update(eve, [](User& user) { user.city = 2; }).value());
+    CHECK(users.ttl(eve).value() == 1h);
+    f.world.clock().advance(2h);
+    CHECK(users.verify().value() == 2);
+    CHECK(users.insert({0, "eve", 3}).value() > eve);
+    users.erase(users.by<&User::city>(1)).value();
+    CHECK(users.verify().value() == 1);
+    users.clear().value();
+    CHECK(users.verify().value() == 0);
+}
+
+TEST_CASE("a row that has expired does not return without its index entries when the clock steps back") {
+    Fixture f;
+    auto users = Users::open(f.db, "users").value();
+    const int ann = users.insert({0, "ann", 1}, {.expires_in = 1min}).value();
+    f.world.clock().advance(2min);
+    CHECK(!users.get(ann).value()); // erases the row, but not its entries
+    f.world.clock().set_wall_time(f.world.clock().wall_time() - 2min);
+    CHECK(users.verify().value() == 0);
+}
+
+TEST_CASE("a mirrored database builds indexes, migrates, renames and drops") {
+    struct Old {
+        int id = 0;
+        std::string name{};
+    };
+    Fixture f;
+    {
+        auto old = Table<Old, PrimaryKey<&Old::id>>::open(f.db, "users").value();
+        for (int id = 1; id <= 2'000; ++id) old.put({id, "user " + std::to_string(id)}).value();
+    }
+    f.admin().crash(NodeId{0}).value();
+    {
+        const auto add_city = migration<1>([](const Old& old) { return User{old.id, old.name, old.id % 10}; });
+        auto users = Users::open(f.db, "users", add_city).value();
+        CHECK(users.verify().value() == 2'000);
+        CHECK(users.by<&User::city>(3).count().value() == 200);
+    }
+    rename_table(f.db, "users", "people").value();
+    CHECK(drop_table(f.db, "people").value());
+    CHECK(table_names(f.db).value().empty());
+}
+
+TEST_CASE("a snapshot, a scan and a transaction survive the loss of any node") {
+    for (const NodeId node : {NodeId{0}, NodeId{1}, NodeId{2}}) {
+        Fixture f;
+        for (int n = 0; n < 100; ++n) f.db.put(ring::key(n), std::string(100, 'o')).value();
+        const auto snapshot = f.db.snapshot();
+        auto cursor = f.db.cursor();
+        auto transaction = begin_transaction(f.db).value();
+        CHECK(!transaction.get("other").value());
+        f.db.erase_range(all()).value();
+        f.admin().crash(node).value();
+        CHECK(snapshot.get(ring::key(7)).value() == std::string(100, 'o'));
+        int entries = 0;
+        for (bool more = cursor.first().value(); more; more = cursor.next().value()) ++entries;
+        CHECK(entries == 100);
+        transaction.put("other", "value").value();
+        transaction.commit().value();
+        CHECK(!f.db.get(ring::key(7)).value());
+    }
+}
+
+TEST_CASE("a snapshot reports it if all of its nodes have restarted") {
+    Fixture f;
+    f.db.put("key", "value").value();
+    const auto snapshot = f.db.snapshot();
+    for (const NodeId node : {NodeId{0}, NodeId{1}, NodeId{2}}) {
+        f.admin().stop(node).value();
+        f.admin().start(node).value();
+    }
+    CHECK(error_of(snapshot.get("key")) == Errc::unavailable);
+}
+
+TEST_CASE("a long transaction conflicts only with writes to what it has read") {
+    for (const bool is_changed : {false, true}) {
+        Fixture f;
+        f.db.put("read", "1").value();
+        auto transaction = begin_transaction(f.db).value();
+        transaction.put("copy", *transaction.get("read").value()).value();
+        if (is_changed) f.db.erase("read").value();
+        for (int n = 0; n < 1'000; ++n) f.db.put(ring::key(n), "other").value();
+        f.admin().repair().value(); // purges the tombstone
+        CHECK(transaction.commit().has_value() == !is_changed);
+    }
+}
+
+TEST_CASE("after the conversion, a program reads the ring's health and replaces a disk") {
+    Fixture f;
+    auto accounts = Accounts::open(f.db, "accounts").value();
+    accounts.put(1, 100).value();
+    for (const NodeId node : {NodeId{0}, NodeId{1}, NodeId{2}}) {
+        f.admin().crash(node).value();
+        ring::lose_disk(f.world, "bank/node-" + std::to_string(node.number));
+        CHECK(accounts.update(1, [](int& cents) { ++cents; }).value());
+        CHECK(!f.admin().health().empty());
+        f.admin().replace(node, {.directory = "disk" + std::to_string(node.number)}).value();
+        CHECK(f.admin().health().empty());
+    }
+    CHECK(accounts.get(1).value() == 103);
+    CHECK(error_of(cluster_of<presets::DynamoDb>(f.db)) == Errc::invalid_argument);
+    f.db.close().value();
+    CHECK(error_of(cluster_of(f.db)) == Errc::closed);
+}
+
+TEST_CASE("a mirrored database is backed up, restored and copied, even with a node down") {
+    Fixture f;
+    Users::open(f.db, "users").value().insert({0, "ann", 1}, {.expires_in = 1h}).value();
+    f.admin().crash(NodeId{1}).value();
+    Backups backups("backups", f.world.environment());
+    CHECK(backups.add(f.db).value().lost_nodes == std::vector{NodeId{1}});
+    backups.restore("restored").value();
+    Database restored = f.open("restored");
+    Database copied = f.open("copied");
+    copy(f.db, copied).value();
+    for (Database* const db : {&restored, &copied}) {
+        const auto users = Users::open(*db, "users").value();
+        CHECK(users.verify().value() == 1);
+        CHECK(users.ttl(1).value() == 1h);
+    }
+}
+
+TEST_CASE("a mirrored database has metrics if it is monitored, and refuses a change feed") {
+    Fixture f;
+    CHECK_THROWS_AS((void)metrics_of(f.db), Exception);
+    CHECK(subscribe(f.db).error().message().contains("a ring has no change feed"));
+    Database monitored = Monitored<Mirrored>::open("monitored", {}, f.world.environment()).value();
+    transact(monitored, [](auto& t) { return t.put("key", "value"); }).value();
+    CHECK(metrics_of(monitored)[StoreCall::transaction].count() == 1);
+    CHECK(cluster_of(monitored).has_value());
+}
+
+// https://github.com/canonical/raft/issues/343, https://github.com/logcabin/logcabin/issues/174
+TEST_CASE("a follower that is elected in the middle of a catch-up has no partial commit, even after a restart") {
+    for (const bool restarts : {false, true}) {
+        Inside f(1);
+        const NodeId leader = f.leader(), follower{(leader.number + 1) % 3}, other{(leader.number + 2) % 3};
+        f.cut_off(other);
+        f.write_all("1").value();
+        f.links.before = [&](cluster::OwnedMessage& sent) {
+            if (sent.message().kind == MessageKind::update) f.cut_off(follower);
+        };
+        for (const char* unacknowledged : {"2", "3"}) {
+            CHECK(error_of(f.write_all(unacknowledged)) == Errc::unknown);
+            f.ring().network().heal(f.ring().front(), follower);
+        }
+        f.links.before = nullptr;
+        f.links.after = [&, chunks = 0](const Message& sent) mutable {
+            if (sent.kind == MessageKind::apply_catch_up && ++chunks == 3) f.cut_off(leader);
+        };
+        CHECK(!f.write_all("4"));
+        f.store.cluster().crash(leader).value();
+        if (restarts) f.store.cluster().crash(follower).value();
+        f.store.cluster().heal_all();
+        (void)f.store.cluster().start(follower);
+        CHECK(f.read_all() == "1111");
+    }
+}
+
+// https://github.com/jgroups-extras/jgroups-raft/issues/301
+TEST_CASE("a follower that needs a full copy loses the keys that were erased meanwhile") {
+    Inside f(1);
+    const NodeId follower{(f.leader().number + 1) % 3};
+    f.cut_off(follower);
+    f.store.erase_range(range("a", "c")).value();
+    f.store.put("d", "1").value();
+    f.store.cluster().heal_all();
+    f.store.cluster().repair().value();
+    f.store.cluster().crash(f.leader()).value();
+    CHECK(f.read_all() == "01");
+    CHECK(f.store.cluster().differences().value() == 0);
+}
+
+// https://github.com/elastic/elasticsearch/pull/38561
+TEST_CASE("a deposed leader answers neither a read nor a compare-and-set from its old data") {
+    for (const bool reads : {false, true}) {
+        Inside f;
+        const NodeId old = f.leader(), other{(old.number + 1) % 3};
+        ring::cut_off(f.store, {old}); // the store's own coordinator still reaches it
+        f.store.via(other).put("a", "new").value();
+        if (reads)
+            CHECK(f.store.get("a").value() == "new");
+        else
+            CHECK(f.store.compare_and_set("a", "new", "newer").value());
+    }
+}
+
+TEST_CASE("a synced write is durable on a follower that had to catch up first") {
+    Inside f;
+    const NodeId leader = f.leader(), follower{(leader.number + 1) % 3}, other{(leader.number + 2) % 3};
+    f.cut_off(follower);
+    f.write_all("1").value();
+    f.store.cluster().heal_all();
+    f.cut_off(other);
+    f.store.put("a", "2", {.sync = true}).value();
+    const auto after = f.world.crash(CrashChoice::nothing_unsynced());
+    ring::lose_disk(*after, "bank/node-" + std::to_string(leader.number));
+    CHECK(Mirrored::open("bank", {}, after->environment()).value().get("a").value() == "2");
+}
+
+TEST_CASE("threads transfer money on real disks while nodes crash, and every snapshot has the same total") {
+    const TemporaryDirectory directory;
+    Database db = Mirrored::open(directory / "bank").value();
+    auto accounts = Accounts::open(db, "accounts").value();
+    for (int n = 0; n < 4; ++n) accounts.put(n, 100).value();
+    std::atomic<int> transfers{0}, violations{0};
+    const auto is_tolerated = [](const Error& error) { return error == Errc::unknown || error == Errc::unavailable; };
+    const auto client = [&](const std::stop_token& stop, int from) {
+        for (int n = 0; !stop.stop_requested(); ++n) {
+            const auto total =
+                transact(db,
+                         [&](auto& t) -> Result<int> {
+                             KVILT_TRY(t.in(accounts).update(from, [](int& cents) { --cents; }));
+                             KVILT_TRY(t.in(accounts).update(n % 4, [](int& cents) { ++cents; }));
+                             int sum = 0;
+                             KVILT_TRY(t.in(accounts).query().for_each([&](int, int cents) { sum += cents; }));
+                             return sum;
+                         },
+                         {.sync = n % 50 == 0});
+            ++((total.has_value() ? *total == 400 : is_tolerated(total.error())) ? transfers : violations);
+        }
+    };
+    std::vector<std::jthread> threads;
+    for (int from = 0; from < 3; ++from) threads.emplace_back(client, from);
+    const auto admin = cluster_of(db);
+    for (std::uint32_t round = 0; round < 6 && violations == 0; ++round)
+        for (const bool crashes : {true, false}) {
+            for (const int before = transfers; transfers < before + 100 && violations == 0;)
+                std::this_thread::sleep_for(1ms);
+            auto nodes = *admin;
+            (void)(crashes ? nodes.crash(NodeId{round % 3}) : nodes.start(NodeId{round % 3}));
+        }
+    threads.clear();
+    CHECK(violations == 0);
+    int sum = 0;
+    for (const auto& [number, cents] : accounts.scan()) sum += cents;
+    CHECK(sum == 400);
+}
+
+TEST_CASE("a slow transaction commits although other threads keep writing to what it reads") {
+    const TemporaryDirectory directory;
+    Database db = Mirrored::open(directory / "bank").value();
+    const std::jthread writer([&](const std::stop_token& stop) {
+        for (int n = 0; !stop.stop_requested(); ++n) (void)db.put("hot", n);
+    });
+    const auto slow = [](auto& t) {
+        (void)t.get("hot");
+        std::this_thread::sleep_for(20ms);
+        return t.put("result", "done");
+    };
+    CHECK(transact(db, slow, {.attempts_max = 64}));
+}
+
+} // namespace mirrored

@@ -1,0 +1,53 @@
+// Bugs in the commit protocol that the histories must find. Most are planted by changing a message.
+#pragma once
+
+#include <kvilt/detail/ring/protocol/owned_message.hpp>
+#include <kvilt/ring.hpp>
+
+#include <string>
+
+namespace commits {
+
+enum class Bug : std::uint8_t {
+    none,
+    reads_not_validated,
+    ranges_not_validated,
+    values_not_compared,
+    follower_stores_a_part,
+    sync_not_forwarded,
+    diverged_writes_kept,
+    undo_log_lost,         // planted by History
+    lease_before_majority, // likewise
+};
+
+inline std::string without_ranges(kvilt::Bytes condition) {
+    constexpr std::size_t head_bytes = 1 + sizeof(kvilt::Deadline) + kvilt::cluster::Position::bytes;
+    std::string kept(condition.substr(0, head_bytes));
+    for (kvilt::coding::Reader terms(condition.substr(head_bytes)); !terms.rest().empty();) {
+        const kvilt::Bytes before = terms.rest();
+        if (kvilt::cluster::CommitCondition::read_term(terms).is_one_key())
+            kept += before.substr(0, before.size() - terms.rest().size());
+    }
+    return kept;
+}
+
+inline void plant(Bug bug, kvilt::cluster::OwnedMessage& request) {
+    using kvilt::MessageKind;
+    kvilt::Message& message = request.message();
+    const bool has_reads = message.kind == MessageKind::update && message.is_commit && message.context.starts_with('r');
+    const bool has_values =
+        message.kind == MessageKind::update && message.is_commit && message.context.starts_with('v');
+    if ((bug == Bug::reads_not_validated && has_reads) || (bug == Bug::values_not_compared && has_values))
+        message.context = {};
+    if (bug == Bug::ranges_not_validated && has_reads) request.set_context(without_ranges(message.context));
+    if (bug == Bug::follower_stores_a_part && message.kind == MessageKind::append_write && message.is_commit)
+        message.payload.remove_prefix(reinterpret_cast<const kvilt::LogRecord*>(message.payload.data())->bytes());
+    if (bug == Bug::sync_not_forwarded && message.kind != MessageKind::update) message.sync = false;
+    if (bug == Bug::diverged_writes_kept && message.kind == MessageKind::apply_catch_up) {
+        auto chunk = kvilt::cluster::CatchUpChunk::decode(message.context).value();
+        chunk.replaces = false;
+        request.set_context(chunk.encode());
+    }
+}
+
+} // namespace commits
