@@ -681,6 +681,9 @@ private:
                           "presets::Mirrored.");
             static_assert(!has_sequence, "kvilt: a partitioned ring has no AutoIncrement, because its sequence would "
                                          "span all partition keys. Use random ids, or presets::Mirrored.");
+            static_assert(!indexed || Store::template has<Capability::linearizable>,
+                          "kvilt: a partitioned ring with Ack::async cannot have indexes, because a failover could "
+                          "lose the entries of an index build. Use Ack::majority, as presets::DynamoDb does.");
             if constexpr (Store::template has<Capability::embedded>)
                 static_assert(!indexed || !collections::BackendOf<Store>::Ring::Partition::Map::ordered,
                               "kvilt: a ring with partition::Range cannot keep index entries with their rows. Use "

@@ -24,6 +24,17 @@ inline Result<void> refuse_on_error(Batch& batch, Result<void> added) {
         "a batch is synced as a whole: pass .sync to apply(), or omit it in a bulk load, whose commit() always syncs");
 }
 
+// Refuses the options that cannot apply to a single put of a batch.
+template <class Options>
+Result<void> check_options_in_batch(const Options& options) {
+    if (options.sync) return sync_in_batch();
+    if constexpr (!std::same_as<decltype(options.level), NeedsReplicas>)
+        if (options.level != decltype(options.level)() || !options.context.empty())
+            return failure(Errc::invalid_argument, "add to batch",
+                           "a batch is written at the ring's default level and without contexts: omit these options");
+    return {};
+}
+
 } // namespace detail
 
 /// Adds puts with a TTL to a batch. Obtain one from `batch.in(store)`.
@@ -56,7 +67,7 @@ public:
         return detail::refuse_on_error(batch_, [&]() -> Result<void> {
             KVILT_TRY(detail::BackendAccess::check(store_));
             KVILT_TRY(check_no_row_key(key));
-            if (options.sync) return detail::sync_in_batch();
+            KVILT_TRY(detail::check_options_in_batch(options));
             return detail::add_put(detail::BackendAccess::backend(store_), batch_, key, ValueBytes<Value>(value),
                                    options);
         }());

@@ -318,7 +318,8 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
         next.unknown_indexes.push_back(
             {index, entries_of_index(entry, index), std::make_shared<const typed::SchemaTree>(std::move(members))});
     }
-    next.has_unknown_sequence = !program_->has_sequence && program_->maintains_indexes && has_sequence_note(entry);
+    next.has_unknown_sequence = !program_->has_sequence && program_->maintains_indexes &&
+                                !program_->has_local_indexes && has_sequence_note(entry);
     next.has_unknown_entries = next.has_unknown_sequence || !next.unknown_indexes.empty();
     return {};
 }

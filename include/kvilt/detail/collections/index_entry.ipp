@@ -124,6 +124,12 @@ Result<void> EntryChanges<Unused>::add_unknown(const Definition& table, std::opt
     if (table.unknown_indexes.empty()) return {};
     KVILT_TRY_ASSIGN(staged, table.staged_form(row_key, before.value_or(Bytes())));
     if (staged) before = *staged;
+    // Where rows are migrated as they are read, the entries come from a form of the row that is not stored.
+    if (before && table.entry.staging == 0 && table.is_tagged && table.history->is_before(*before, table.entry.stage()))
+        return failure(Errc::incompatible, "write row",
+                       "table " + table.entry.name + " has the index " + table.unknown_indexes.front().index.members +
+                           ", which this program cannot maintain for a row that has not been migrated: declare the "
+                           "index, or call migrate() in a program that does");
     for (const UnknownIndex& unknown : table.unknown_indexes) {
         KVILT_TRY_ASSIGN(old_entries, unknown_entries_of(table, unknown, before, row_key));
         KVILT_TRY_ASSIGN(new_entries, unknown_entries_of(table, unknown, after, row_key));

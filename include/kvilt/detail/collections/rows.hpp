@@ -265,7 +265,7 @@ protected:
 
     // Call this from the callback of add_to_batch().
     Result<void> put_in_batch(Batch& batch, Bytes key, Bytes row, const typename Traits::PutOptions& options) const {
-        if (options.sync) return detail::sync_in_batch();
+        KVILT_TRY(detail::check_options_in_batch(options));
         if constexpr (Provides<BackendOf<S>, Capability::deadlines>)
             if (options.has_deadline()) return detail::add_put(*backend_, batch, key, row, options);
         batch.add_row({.key = key, .cell = {.kind = Kind::put, .value = row}}, detail::identity_of(*backend_));

@@ -155,7 +155,7 @@ public:
     }
     void release_snapshot(const ReadPoint&) const noexcept {} // its last copy does
 
-    Deadline now() const { return front_->expiry_time(); }
+    Deadline now() const { return front_->wall_us(); }
     std::chrono::microseconds time_until(Deadline deadline) const { return ttl_until(deadline, now()); }
     template <class Options = PutOptions>
     Result<Deadline> deadline_of(const Options& options) const {
@@ -252,12 +252,14 @@ public:
     ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
         return with_snapshot(ScanCursor(*front_, nodes_, std::move(range), at.level, keys), at);
     }
-    // Shards can split at any time, so use cursor() rather than shard cursors to scan all keys.
+    // Shards that are in key order can split at any time, so they appear as a single one.
     std::size_t shard_count() const {
+        if constexpr (Ring::Partition::Map::ordered) return 1;
         const typename Gate::Pass pass(nodes_.gate());
         return placement().shards();
     }
-    std::size_t shard_index(Bytes key) const {
+    std::size_t shard_index([[maybe_unused]] Bytes key) const {
+        if constexpr (Ring::Partition::Map::ordered) return 0;
         const typename Gate::Pass pass(nodes_.gate());
         return placement().shard_of(key);
     }
@@ -276,7 +278,7 @@ public:
                              std::span<const kvilt::detail::Fence* const> fences = {}) {
         Deadline deadline = no_deadline;
         if constexpr (has_deadlines<C>)
-            if (options.has_deadline()) deadline = options.deadline(Ring::has_leader ? now() : front_->wall_us());
+            if (options.has_deadline()) deadline = options.deadline(now());
         auto written = write(
             {key, Kind::put, value, options.context, options.level, options.sync, deadline, nullptr, nullptr, fences},
             via, see);

@@ -63,17 +63,7 @@ public:
         }
     }
 
-    // The latest deadline that a leader or a snapshot has found expired. In a ring with leaders, time never falls below
-    // it. If the wall clock stepped back, a row could otherwise reappear without its index entries, or the reverse.
-    Deadline latest_expired() const noexcept { return latest_expired_.load(); }
-    void note_expired(Deadline deadline) const noexcept {
-        Deadline latest = latest_expired_.load();
-        while (deadline > latest && !latest_expired_.compare_exchange_weak(latest, deadline)) {
-        }
-    }
-
 private:
-    mutable std::atomic<Deadline> latest_expired_{0};
     typename Threads::template Atomic<bool> in_use_{false};
     std::atomic<Deadline> earliest_{0}; // the deadlines of a ring that was just opened are unknown
     [[no_unique_address]] typename Threads::Mutex manifest_mutex_{};

@@ -74,7 +74,8 @@ inline constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, C
 
 template <class S>
 consteval bool holds_local_indexes() {
-    if constexpr (is_ring<S> && CommitsRows<BackendOf<S>>) return !BackendOf<S>::Ring::Partition::Map::ordered;
+    if constexpr (is_ring<S> && CommitsRows<BackendOf<S>>)
+        return !BackendOf<S>::Ring::Partition::Map::ordered && S::template has<Capability::linearizable>;
     return false;
 }
 
@@ -119,12 +120,7 @@ struct StoreKeys {
     static constexpr bool listed = Provides<BackendOf<S>, Capability::lists_keys>;
     static constexpr bool can_be_found = listed || S::template has<Capability::ordered_keys>;
 
-    static std::size_t shards(S& store) {
-        if constexpr (is_ring<S>)
-            return detail::BackendAccess::backend(store).bulk().parts();
-        else
-            return collections::shard_count(detail::BackendAccess::backend(store));
-    }
+    static std::size_t shards(S& store) { return collections::shard_count(detail::BackendAccess::backend(store)); }
     static auto scan(S& store, std::size_t shard, Range range) {
         return collections::shard_cursor(detail::BackendAccess::backend(store), shard, std::move(range),
                                          collections::newest_of(store));

@@ -107,6 +107,21 @@ TEST_CASE("a row that has expired does not return without its index entries when
     CHECK(!users.get(ann).value()); // erases the row, but not its entries
     f.world.clock().set_wall_time(f.world.clock().wall_time() - 2min);
     CHECK(users.verify().value() == 0);
+    const int bob = users.insert({0, "bob", 1}, {.expires_in = 10s}).value(); // new rows follow the clock
+    CHECK(users.ttl(bob).value() == 10s);
+    CHECK(users.verify().value() == 1);
+    f.world.clock().advance(10s);
+    CHECK(!users.get(bob).value());
+}
+
+TEST_CASE("maintenance purges the tombstones that a queue keeps stepping over") {
+    Fixture f;
+    auto jobs = Accounts::open(f.db, "jobs").value();
+    for (int n = 0; n < 1'200; ++n) jobs.put(n, n).value();
+    while (f.admin().maintain().more) {
+    }
+    for (int n = 0; n < 1'200; ++n) REQUIRE(jobs.pop_first().value());
+    CHECK(f.admin().maintain().purged_keys == 1'200);
 }
 
 TEST_CASE("a mirrored database builds indexes, migrates, renames and drops") {

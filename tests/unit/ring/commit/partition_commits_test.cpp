@@ -76,6 +76,7 @@ TEST_CASE("a commit that spans partition keys fails and writes nothing, even if 
         batch.in(orders).put({0, 1, 10}).value();
         batch.in(orders).put({other, 1, 10}).value();
         CHECK(spans(f.store.apply(batch)));
+        CHECK(error_of(batch.in(orders).put({0, 1, 10}, {.level = ConsistencyLevel::all})) == Errc::invalid_argument);
         const auto after = [&](auto use_other) {
             return transact(f.store, [&](auto& t) {
                 use_other(t.in(orders));
@@ -140,6 +141,10 @@ TEST_CASE("a local index is built, queried, rebuilt by a migration, copied and d
     const auto in_cents = migration<1>([](Order order) { return order.total *= 100, order; });
     auto orders = IndexedOrders::open(f.store, "orders", in_cents).value();
     CHECK(orders.by<&Order::customer, &Order::total>(2, 300).count().value() == 3);
+    const auto unaware = [&] { return Orders::open(f.store, "orders", in_cents).value(); };
+    CHECK(error_of(unaware().erase(2, 2)) == Errc::incompatible); // it cannot tell which entry the row has
+    CHECK(orders.migrate().value() == 51);
+    unaware().put({2, 2, 7}).value();
 
     DynamoDb other = f.open("other");
     copy(f.store, other).value();
@@ -149,6 +154,33 @@ TEST_CASE("a local index is built, queried, rebuilt by a migration, copied and d
     CHECK(orders.verify().value() == 0);
     CHECK(drop_table(other, "orders").value());
     CHECK(!collections::scan_all(detail::BackendAccess::backend(other), prefix(local_index_marker)).next());
+}
+
+TEST_CASE("a table that had AutoIncrement elsewhere takes new rows") {
+    using Numbered = Table<Order, PrimaryKey<&Order::number>, AutoIncrement>;
+    Fixture f;
+    auto source = presets::Mirrored::open("source", {}, f.world.environment()).value();
+    Numbered::open(source, "orders").value().insert({1, 0, 10}).value();
+    copy(source, f.store).value();
+    CHECK(Table<Order, PrimaryKey<&Order::number>>::open(f.store, "orders").value().put({1, 2, 10}));
+}
+
+TEST_CASE("a transaction sees its own writes while a range splits") {
+    MemoryWorld world;
+    auto store = ring::RangedLeaders::open("shop", ring::small<ring::RangedLeaders>(3), world.environment()).value();
+    auto orders = Orders::open(store, "orders").value();
+    for (const int number : {1, 2, 4}) orders.put({3, number, 0}).value();
+    auto transaction = begin_transaction(store).value();
+    transaction.in(orders).put({3, 3, 0}).value();
+    transaction.in(orders).erase(3, 4).value();
+    std::string seen;
+    for (const Order& order : transaction.in(orders).query(3)) {
+        if (seen.empty()) store.cluster().split("x").value();
+        seen += std::to_string(order.number);
+    }
+    CHECK(seen == "123");
+    transaction.commit().value();
+    CHECK(orders.verify().value() == 3);
 }
 
 TEST_CASE("a write that is overtaken by a schema change on its way to the leader keeps the new field") {

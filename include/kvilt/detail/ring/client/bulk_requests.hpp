@@ -53,13 +53,10 @@ public:
         return {};
     }
 
-    // The number of shard cursors that cover all keys. With ordered placement, the first one does.
-    std::size_t parts() const { return Ring::Partition::Map::ordered ? 1 : cluster_.shard_count(); }
-
     // Calls visit() on each key of `range`, with or without siblings, until it returns false. Holds one page at a time.
     Result<void> for_each(const Range& range, ConsistencyLevel level, KeySpace keys,
                           kvilt::detail::FunctionRef<Result<bool>(const Scan&)> visit) const {
-        for (std::size_t part = 0; part < parts(); ++part) {
+        for (std::size_t part = 0; part < cluster_.shard_count(); ++part) {
             Scan rows(cluster_.front_coordinator(), cluster_.nodes(), range, level, keys, static_cast<ShardId>(part));
             rows.keep_siblings();
             while (rows.next()) {

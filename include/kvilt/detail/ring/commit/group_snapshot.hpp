@@ -40,6 +40,7 @@ public:
         return taken->replicas_.front().pin.is_set() ? std::move(taken) : nullptr;
     }
 
+    GroupId group() const noexcept { return group_; }
     Position position() const noexcept { return position_; }
 
     // Returns whether the snapshot has the shard, even if its group has split off since. Requires a gate pass.

@@ -39,7 +39,9 @@ public:
         const Position at = cell ? C::position(*cell) : Position();
         if (!is_read || !front_.leases()->covers(group, leader->term, at.term == leader->term ? at.sequence : 0))
             return false;
-        if (cell && front_.has_expired(C::deadline(*cell))) return false; // the leader must erase it
+        if (cell && C::deadline(*cell) != no_deadline && // the leader must erase what may have expired
+            C::deadline(*cell) <= std::max(front_.wall_us(), front_.leases()->expired(group).deadline))
+            return false;
         if (auto& meter = cluster_.load_meter(); meter.is_on())
             meter.count(front_.next_operation(), shard, key, cell ? cell->value.size() : 0);
         return true;

@@ -50,7 +50,7 @@ public:
                 return {};
             };
             KVILT_TRY(part->group->read(nodes_, read));
-            return part->now;
+            return part->has_expired.now();
         }
     }
 
@@ -61,7 +61,9 @@ public:
         auto taken = LeaderReads<Ring>(cluster_).take_snapshot(shard);
         if (!taken) return std::unexpected(error_.emplace(std::move(taken).error()));
         // After the snapshot, so that a row has expired if the leader has already erased one of its index entries.
-        parts_.push_back({std::move(*taken), cluster_.now()});
+        const ExpiryCheckOf<typename Ring::P> has_expired(cluster_.front_->leases(), (*taken)->group(),
+                                                          (*taken)->position().sequence, cluster_.now());
+        parts_.push_back({std::move(*taken), has_expired});
         return {};
     }
 
@@ -71,6 +73,7 @@ public:
                               Deadline* first_deadline, std::string (*encode)(const Cell&)) const {
         const Part& part = *find(shard);
         KeyPage page;
+        std::uint64_t tombstones = 0;
         KVILT_TRY(part.group->read(nodes_, [&](const auto& store, const auto& snapshot) {
             page = {};
             std::size_t seen = 0;
@@ -79,12 +82,14 @@ public:
                     page.pairs.emplace_back(key, encode(cell));
                     if (first_deadline != nullptr) *first_deadline = std::min(*first_deadline, C::deadline(cell));
                 }
+                tombstones += C::values(cell) == 0;
                 seen += key.size() + cell.stamp.size() + cell.value.size();
                 if (seen < bytes || (reverse && key.empty())) return true;
                 page.next = reverse ? std::string(key) : std::string(key) + '\0';
                 return false;
             });
         }));
+        if (tombstones != 0) cluster_.upkeep_.skipped_tombstones.fetch_add(tombstones, std::memory_order_relaxed);
         return page;
     }
 
@@ -94,7 +99,7 @@ private:
 
     struct Part {
         std::shared_ptr<const GroupSnapshot<Ring>> group;
-        Deadline now; // time stands still in a snapshot
+        ExpiryCheckOf<typename Ring::P> has_expired; // time stands still in a snapshot
     };
 
     const Part* find(ShardId shard) const noexcept {
@@ -103,8 +108,8 @@ private:
         return nullptr;
     }
 
-    bool is_visible(const Cell& cell, const Part& part) const noexcept {
-        return C::values(cell) != 0 && !cluster_.front_->has_expired(C::deadline(cell), part.now);
+    static bool is_visible(const Cell& cell, const Part& part) {
+        return C::values(cell) != 0 && !part.has_expired(cell);
     }
 
     const Cluster<Ring>& cluster_;

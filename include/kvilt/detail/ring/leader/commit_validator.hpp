@@ -2,9 +2,9 @@
 // docs/design/ring_commits.md
 #pragma once
 
-#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/ring/leader/commit.hpp>
+#include <kvilt/detail/ring/leader/expiry_check.hpp>
 #include <kvilt/detail/ring/leader/group_state.hpp>
 #include <kvilt/detail/ring/leader/recent_writes.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
@@ -13,7 +13,8 @@
 
 namespace kvilt::cluster {
 
-using HasExpired = kvilt::detail::FunctionRef<bool(Deadline)>;
+template <class P>
+using ExpiryCheckOf = ExpiryCheck<typename P::Threads, typename P::Conflict>;
 
 // The group must not change until the commit has been written. A read set is checked against the keys of the recent
 // writes alone, so a transaction that has scanned a large range does not keep other writers waiting.
@@ -22,7 +23,7 @@ class CommitValidator {
 public:
     // `recent` must lead up to the position of `state`.
     CommitValidator(const ReplicaStore<P>& replica_store, const GroupState<P>& state, const RecentWrites& recent,
-                    HasExpired has_expired)
+                    const ExpiryCheckOf<P>& has_expired)
         : replica_store_(replica_store), state_(state), recent_(recent), has_expired_(has_expired) {}
 
     Result<Verdict> check(ShardId shard, Bytes condition) const {
@@ -44,7 +45,7 @@ private:
             const CommitCondition::Term term = CommitCondition::read_term(terms);
             bool is_equal = !term.second;
             KVILT_TRY(replica_store_.read_cold(shard, term.key, [&](const Cell& cell) {
-                if (C::values(cell) == 0 || has_expired_(C::deadline(cell))) return;
+                if (C::values(cell) == 0 || has_expired_(cell)) return;
                 is_equal = term.second == cell.value && (!is_first || C::deadline(cell) == first_deadline);
             }));
             if (!is_equal) return Verdict::mismatch;
@@ -54,7 +55,7 @@ private:
 
     Result<Verdict> check_reads(Deadline read_until, coding::Reader& terms) const {
         const Position snapshot = Position::decode(terms);
-        if (has_expired_(read_until)) return Verdict::conflict;
+        if (read_until <= has_expired_.now()) return Verdict::conflict;
         if (!state_.history().contains(snapshot, state_.position()) || !recent_.contains_all_after(snapshot.sequence))
             return Verdict::too_old;
         const kvilt::detail::LeanVector<Bytes> written = recent_.sorted_keys_after(snapshot.sequence);
@@ -71,7 +72,7 @@ private:
     const ReplicaStore<P>& replica_store_;
     const GroupState<P>& state_;
     const RecentWrites& recent_;
-    HasExpired has_expired_;
+    const ExpiryCheckOf<P>& has_expired_;
 };
 
 } // namespace kvilt::cluster

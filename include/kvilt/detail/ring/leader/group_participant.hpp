@@ -66,6 +66,7 @@ public:
         failures_at_election_ = parent.failures_at_election_;
         recent_ = parent.recent_.part(shards_, shard_of);
         recent_end_ = parent.recent_end_;
+        last_sequence_.store(parent.last_sequence());
         leading_term_.store(parent.leading_term(), std::memory_order_release);
     }
     // Call when some keys of this group have split off into another group.
@@ -109,6 +110,9 @@ public:
     // nonzero term belongs to that term.
     std::uint64_t leading_term() const noexcept { return leading_term_.load(std::memory_order_acquire); }
 
+    // The sequence number of the latest write, while this node leads. Lock-free.
+    std::uint64_t last_sequence() const noexcept { return last_sequence_.load(std::memory_order_relaxed); }
+
     // Grants at most one vote per term, and only to a candidate whose position is at least this node's (Raft's election
     // restriction). An elected leader therefore has every write that a majority has.
     Result<GroupStatus> vote(const Leader& asked, Position at) {
@@ -144,6 +148,7 @@ public:
         KVILT_TRY(state_.make_durable());
         if (was_incomplete) recent_.begin(floor);
         recent_end_ = state_.position();
+        last_sequence_.store(state_.position().sequence, std::memory_order_relaxed);
         failures_at_election_ = replica_store_.engine().failures();
         leading_term_.store(term, std::memory_order_release);
         return make_status(true);
@@ -177,7 +182,8 @@ public:
     }
 
     // Like update(), for a commit. If its condition holds, it has the position after `before`.
-    Result<GroupStatus> commit(const Message& request, HasExpired has_expired, Verdict& verdict, Position& before) {
+    Result<GroupStatus> commit(const Message& request, const ExpiryCheckOf<P>& has_expired, Verdict& verdict,
+                               Position& before) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY_ASSIGN(leads, may_order(request));
         if (!leads) return make_status(false);
@@ -193,16 +199,16 @@ public:
         return make_status(true);
     }
 
-    // If the value of `key` has expired at `now`, erases it with the group's next write. Sets `current` to the key's
+    // If the value of `key` has expired, erases it with the group's next write. Sets `current` to the key's
     // cell, which a concurrent write may have replaced. Does nothing if this node does not lead.
-    Result<void> expire(ShardId shard, Bytes key, Deadline now, CellBuffer& current) {
+    Result<void> expire(ShardId shard, Bytes key, const ExpiryCheckOf<P>& has_expired, CellBuffer& current) {
         if (kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait(); // a read must not block on a write
         const std::lock_guard lock(mutex_);
         KVILT_TRY(state_.reload_after_failure());
         if (leading_term() == 0) return {};
         KVILT_TRY_ASSIGN(present,
                          replica_store_.read_cold(shard, key, [&](const Cell& cell) { current.assign(cell); }));
-        if (!present || C::deadline(*current.cell()) > now) return {};
+        if (!present || !has_expired(*current.cell())) return {};
         std::string scratch;
         current.assign(C::make(next_position(), Kind::tombstone, {}, scratch));
         return write_as_leader(shard, key, *current.cell());
@@ -434,6 +440,7 @@ private:
         KVILT_TRY(state_.advance_to(records, at));
         note_keys();
         recent_end_ = at;
+        last_sequence_.store(at.sequence, std::memory_order_relaxed);
         if (!waiting_pins_.empty()) set_waiting_pins();
         return {};
     }
@@ -623,6 +630,7 @@ private:
     Leader known_leader_{};                   // the leader named by the latest message
     std::optional<CatchUpSession> session_{}; // the catch-up in progress, if any
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
+    typename P::Threads::template Atomic<std::uint64_t> last_sequence_{0};
     [[no_unique_address]] mutable typename P::Threads::Mutex mutex_{};
 };
 

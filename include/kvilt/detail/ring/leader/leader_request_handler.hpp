@@ -252,6 +252,11 @@ private:
         sink.reply(reply);
     }
 
+    ExpiryCheckOf<P> expiry_check(const Group& group, const Message& request) {
+        return {coordinator_.leases(), coordinator_.placement().group_of(request.shard), group.last_sequence(),
+                coordinator_.wall_us()};
+    }
+
     bool syncs_every_write() const { return P::durable && replica_store_.engine().syncs({}); }
 
     // A request that carries a term comes from a read, which asks whether the term is still current and up to which
@@ -280,10 +285,10 @@ private:
         const auto read_cell = [&]() -> Result<void> {
             KVILT_TRY(replica_store_.read(request.shard, request.key, [&](const Cell& found) { cell.assign(found); }));
             if (!cell.cell() || C::deadline(*cell.cell()) == no_deadline) return {};
-            const Deadline now = coordinator_.expiry_time();
-            reply.found_expired = coordinator_.has_expired(C::deadline(*cell.cell()), now);
+            const auto has_expired = expiry_check(group, request);
+            reply.found_expired = has_expired(*cell.cell());
             if (!reply.found_expired || request.leader != coordinator_.self()) return {};
-            return group.expire(request.shard, request.key, now, cell);
+            return group.expire(request.shard, request.key, has_expired, cell);
         };
         KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_cell));
         if (status.done) reply.cell = cell.cell();
@@ -310,16 +315,17 @@ private:
 
     // Reports whether the page has expired values. The leader also replaces them with tombstones.
     Result<void> expire_in_page(Group& group, const Message& request, Message& reply, std::string& cells) {
-        const Deadline now = coordinator_.expiry_time();
+        const auto has_expired = expiry_check(group, request);
         payload::for_each_cell(cells, [&](const payload::Entry& entry) {
-            reply.found_expired = coordinator_.has_expired(C::deadline(entry.cell), now) || reply.found_expired;
+            reply.found_expired = has_expired(entry.cell) || reply.found_expired;
         });
         if (!reply.found_expired || request.leader != coordinator_.self()) return {};
         std::string replaced;
         Result<void> expired;
         payload::for_each_cell(cells, [&](const payload::Entry& entry) {
             CellBuffer current;
-            if (expired && C::deadline(entry.cell) <= now) expired = group.expire(entry.shard, entry.key, now, current);
+            if (expired && has_expired(entry.cell))
+                expired = group.expire(entry.shard, entry.key, has_expired, current);
             payload::append_cell(replaced, entry.shard, entry.key, current.cell().value_or(entry.cell));
         });
         cells = std::move(replaced);
@@ -363,7 +369,7 @@ private:
         std::string scratch;
         Cell made;
         Position before;
-        const Deadline now = C::compares && coordinator_.uses_ttls() ? coordinator_.expiry_time() : 0;
+        const Deadline now = C::compares && coordinator_.uses_ttls() ? coordinator_.wall_us() : 0;
         KVILT_TRY_ASSIGN(status, group.update(request, now, scratch, made, before));
         std::string encoded;
         before.append_to(encoded);
@@ -376,8 +382,7 @@ private:
     Result<void> commit(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         Verdict verdict = Verdict::committed;
         Position before;
-        const auto has_expired = [this](Deadline deadline) { return coordinator_.has_expired(deadline); };
-        KVILT_TRY_ASSIGN(status, group.commit(request, has_expired, verdict, before));
+        KVILT_TRY_ASSIGN(status, group.commit(request, expiry_check(group, request), verdict, before));
         std::string encoded;
         before.append_to(encoded);
         encoded.push_back(static_cast<char>(verdict));

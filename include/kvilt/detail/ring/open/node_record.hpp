@@ -59,6 +59,7 @@ template <ThreadsTag Threads>
 struct RingUpkeep {
     Environment environment{};
     typename Threads::template Atomic<bool> has_tombstones{false}; // a key was erased since the last purge
+    mutable std::atomic<std::uint64_t> skipped_tombstones{0};      // by the scans of snapshots, since the last purge
     std::atomic<bool> closing{false};                              // cancels long-running work
     typename Threads::template Atomic<std::uint32_t> changes{0};   // membership changes in progress
     // Held by maintenance and membership changes for one unit of work. Locked before the operator's mutex.

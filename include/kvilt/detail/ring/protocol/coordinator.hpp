@@ -92,16 +92,6 @@ public:
     LeaderLeases<Threads>* leases() const noexcept { return leases_; }
     void set_leases(LeaderLeases<Threads>* leases) noexcept { leases_ = leases; }
 
-    // The time against which deadlines are checked: see TtlState::latest_expired().
-    Deadline expiry_time() {
-        return leases_ == nullptr ? wall_us() : std::max(wall_us(), ttl_state_->latest_expired());
-    }
-    bool has_expired(Deadline deadline) { return deadline != no_deadline && has_expired(deadline, expiry_time()); }
-    bool has_expired(Deadline deadline, Deadline now) const noexcept {
-        if (deadline <= now && leases_ != nullptr) ttl_state_->note_expired(deadline);
-        return deadline <= now;
-    }
-
     [[gnu::always_inline]] Liveness liveness(NodeId node) const {
         if (node != self_ && !network_.connected(self_, node)) return Liveness::dead;
         const Liveness believed = failure_detector_ == nullptr ? Liveness::alive : failure_detector_->liveness(node);

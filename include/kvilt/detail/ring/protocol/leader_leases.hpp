@@ -1,7 +1,8 @@
-// What the nodes and coordinators of one process know together about each group: its latest term, and its commit index.
+// What the nodes and coordinators of one process know together about each group: its term, commit index and expiries.
 // docs/design/ring_commits.md
 #pragma once
 
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/threads.hpp>
 
 #include <algorithm>
@@ -48,6 +49,22 @@ public:
         return committed != 0 && sequence <= committed && lease.term.load() == term;
     }
 
+    // See ExpiryCheck. A reader may combine the fields of two updates, which only makes it find less.
+    struct Expired {
+        Deadline deadline = 0;
+        std::uint64_t sequence = 0;
+    };
+    Expired expired(std::size_t group) const noexcept {
+        return {leases_[group].expired_deadline.load(), leases_[group].expired_sequence.load()};
+    }
+    void note_expired(std::size_t group, const Expired& seen) {
+        Lease& lease = leases_[group];
+        if (seen.deadline <= lease.expired_deadline.load()) return;
+        const std::lock_guard lock(lease.mutex);
+        lease.expired_sequence.store(std::max(lease.expired_sequence.load(), seen.sequence));
+        lease.expired_deadline.store(std::max(lease.expired_deadline.load(), seen.deadline));
+    }
+
 private:
     struct Lease {
         void begin(std::uint64_t later) noexcept {
@@ -57,6 +74,8 @@ private:
 
         typename Threads::template Atomic<std::uint64_t> term{0};
         typename Threads::template Atomic<std::uint64_t> committed{0};
+        typename Threads::template Atomic<Deadline> expired_deadline{0};
+        typename Threads::template Atomic<std::uint64_t> expired_sequence{0};
         [[no_unique_address]] typename Threads::Mutex mutex{};
     };
 

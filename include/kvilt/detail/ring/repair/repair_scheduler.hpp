@@ -786,14 +786,28 @@ private:
     // purge is retried after the next anti-entropy round.
     bool purge() {
         const auto shards = static_cast<ShardId>(cluster_.placement().shards());
+        if constexpr (Ring::has_commits)
+            if (purge_from_ >= shards && have_scans_paid_for_purge()) purge_from_ = 0;
         if (purge_from_ >= shards) return false;
         for (std::uint32_t node = 0; node < nodes(); ++node) // clients wait while every node syncs the fence
             if (cluster_.node_slot(NodeId{node}).liveness() == Liveness::suspect) return false;
         const ShardId end = std::min(shards, purge_from_ + std::max<ShardId>(shards / 16, 1));
         const std::lock_guard lock(cluster_.operator_mutex());
+        const std::uint64_t begin_us = now_us();
         const auto purged = repairer().purge(report_.bytes, purge_from_, end);
+        purge_us_ = (purge_from_ == 0 ? 0 : purge_us_) + now_us() - begin_us;
         report_.purged_keys += purged.value_or(0);
         purge_from_ = purged ? end : shards;
+        return true;
+    }
+
+    // A queue would otherwise step over all of its erased entries for each pop, until the next anti-entropy round. A
+    // purge starts once that has taken about as long as the last purge, or 25 ms.
+    bool have_scans_paid_for_purge() {
+        constexpr std::uint64_t steps_per_us = 20;
+        auto& skipped = cluster_.upkeep().skipped_tombstones;
+        if (skipped.load() < steps_per_us * std::max<std::uint64_t>(purge_us_, 25'000)) return false;
+        skipped.store(0);
         return true;
     }
 
@@ -876,6 +890,7 @@ private:
     std::optional<std::uint64_t> last_full_round_us_{};
     unsigned failed_rounds_ = 0;       // since the last success
     ShardId purge_from_ = ~ShardId{0}; // the next shard to purge, if in range
+    std::uint64_t purge_us_ = 0;       // the time that the latest purge has taken
     std::uint32_t scrubbed_node_ = 0;  // the node being scrubbed
     std::uint64_t scrubbed_run_ = 0;
     std::optional<engine::Scrubber<typename P::Storage>> scrubber_{};
