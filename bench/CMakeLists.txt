@@ -50,7 +50,8 @@ add_test(NAME bench_backups COMMAND bench_backups 1000)
 add_test(NAME bench_moves COMMAND bench_moves 1000)
 add_test(NAME bench_gossip COMMAND bench_gossip 20 3 0.1)
 add_test(NAME bench_scale COMMAND bench_scale 1000)
+add_test(NAME bench_mirrored COMMAND bench_mirrored 1000 1)
 add_test(NAME bench_upgrade COMMAND bench_upgrade 1000)
 set_tests_properties(bench_simple_kv bench_placement bench_ring_cost bench_two_threads bench_growth bench_erase_range
-    bench_backups bench_moves bench_gossip bench_scale bench_slow_disk bench_upgrade bench_ring_rates
+    bench_backups bench_moves bench_gossip bench_scale bench_slow_disk bench_upgrade bench_ring_rates bench_mirrored
     PROPERTIES LABELS bench TIMEOUT 120)
