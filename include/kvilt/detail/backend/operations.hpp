@@ -90,6 +90,18 @@ Result<void> read_many(const B& backend, std::span<const Bytes> keys, ReadAtOf<B
         return detail::read_one_by_one(backend, keys, at, use);
 }
 
+// Copies the value and deadline of each keys[n] that exists into found[n].
+template <class B>
+Result<void> read_many_stored(const B& backend, std::span<const Bytes> keys, ReadAtOf<B> at,
+                              std::optional<StoredValue>* found) {
+    const auto keep = [found](std::size_t n, const Record& record) {
+        found[n] = {std::string(record.cell.value)};
+        if constexpr (Provides<B, Capability::deadlines>) found[n]->deadline = DeadlineStamp::read(record.cell);
+    };
+    if (keys.size() <= 1) return detail::read_one_by_one(backend, keys, at, keep);
+    return detail::read_many(backend, keys, at, keep);
+}
+
 // Evaluates a condition against the latest state. The caller must exclude other writers.
 template <class B>
 Result<bool> all_equal(const B& backend, const AllEqual& condition) {

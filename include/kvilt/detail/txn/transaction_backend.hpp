@@ -5,6 +5,7 @@
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/backend/sequence_mode.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
+#include <kvilt/detail/txn/read_cache.hpp>
 #include <kvilt/detail/txn/transaction_scan.hpp>
 #include <kvilt/detail/txn/write_set.hpp>
 
@@ -39,6 +40,7 @@ class TransactionBackend {
     static constexpr bool expires = Provides<Base, Capability::deadlines>;
     static constexpr bool sharded = Provides<Base, Capability::sharded>;
     static constexpr bool ordered = Provides<Base, Capability::ordered_keys>;
+    static constexpr bool remote = Provides<Base, Capability::remote>;
 
 public:
     // A read point consists of the transaction's snapshot, which never changes, and the writes that the transaction had
@@ -56,7 +58,8 @@ public:
                                        Capability::checkpoints, Capability::transactions, Capability::multi_get,
                                        Capability::consistency_levels, Capability::range_erase,
                                        Capability::replicated}) |
-        Capabilities{Capability::in_transaction} | Capabilities{Capability::range_erase}.when(ordered);
+        Capabilities{Capability::in_transaction} | Capabilities{Capability::range_erase}.when(ordered) |
+        Capabilities{Capability::multi_get}.when(remote);
 
     explicit TransactionBackend(Store& store) : monitor_(store), store_(&store), commit_(Monitor::unmonitored(store)) {
         static_assert(TransactionOf<TransactionBackend, Store>);
@@ -150,10 +153,26 @@ public:
             return is_present;
         }
         reads_.add(key);
-        return commit_.backend().read(key, {&commit_.snapshot()}, [&](const Record& record) {
+        const auto note_and_use = [&](const Record& record) {
             if constexpr (expires) read_until_ = std::min(read_until_, DeadlineStamp::read(record.cell));
             use(record);
-        });
+        };
+        if constexpr (remote)
+            return cache_.read(commit_.backend(), key, {&commit_.snapshot()}, note_and_use);
+        else
+            return commit_.backend().read(key, {&commit_.snapshot()}, note_and_use);
+    }
+
+    template <class Use>
+    Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const
+        requires remote
+    {
+        std::vector<Bytes> stored;
+        for (const Bytes key : keys)
+            if (writes_.find(key, at.snapshot != nullptr ? at.snapshot->at() : writes_.last()) == nullptr)
+                stored.push_back(key);
+        if (!stored.empty()) KVILT_TRY(cache_.fetch(commit_.backend(), stored, {&commit_.snapshot()}));
+        return detail::read_one_by_one(*this, keys, at, use);
     }
 
     ScanCursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
@@ -270,10 +289,11 @@ private:
 
     [[no_unique_address]] Monitor monitor_;
     const Store* store_;
-    // This field and the next two are mutable because reads update them.
+    // This field and the next three are mutable because reads update them.
     mutable typename Base::Committer commit_;
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
+    [[no_unique_address]] mutable std::conditional_t<remote, ReadCache<Base>, NoReadCache> cache_{};
     Batch fences_{};                            // holds only fences, never records
     mutable Deadline read_until_ = no_deadline; // the earliest deadline of any value that was read
     SequenceMode sequence_mode_ = SequenceMode::undecided;

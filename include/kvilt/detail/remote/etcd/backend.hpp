@@ -172,12 +172,14 @@ public:
             KVILT_TRY_ASSIGN(reply, keys_.send(Method::transaction, "get", write, false));
             KVILT_TRY(parse(reply.bytes(), [&](pbf_reader message) {
                 return read_gets_reply(message, some.size(), [&](std::size_t n, pbf_reader got) {
-                    read_get_reply(got, keys_.stored(some[n]), [&](const KeyValue& one) {
+                    const Header header = read_get_reply(got, keys_.stored(some[n]), [&](const KeyValue& one) {
                         const Deadline deadline = etcd::deadline_of(one.lease);
+                        if (at) at->note(one, some[n], deadline);
                         const DeadlineStamp stamp(deadline);
                         if (deadline > (at ? at->now : now()))
                             use(done + n, Record{.key = some[n], .cell = {.stamp = stamp.bytes(), .value = one.value}});
                     });
+                    if (at) at->note(header.revision);
                 });
             }));
         }
