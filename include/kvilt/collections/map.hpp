@@ -53,7 +53,7 @@ namespace kvilt {
 ///   transaction that this thread is running on the store.
 /// - Errc::incompatible: a newer program has migrated the collection, or the write would lose fields or index entries
 ///   that this program does not know about.
-/// - Errc::locked: another process is migrating the collection, or died while doing so.
+/// - Errc::locked: another process is migrating the collection, or died while doing so and its lease has yet to lapse.
 /// - Errc::not_found: another process has dropped the collection.
 ///
 /// If a migration function runs when a row is read (see migration()), its errors are returned as well.
@@ -95,12 +95,13 @@ public:
     ///
     /// If a migration fails, open() returns its error and leaves the map unchanged. To change several collections in
     /// one step, call upgrade() instead. See docs/guides/schema_migrations.md for the full rules, including those for
-    /// the unnumbered conversion functions of kvilt 0.6.0.
+    /// the unnumbered conversion functions of kvilt 0.6.0. In a remote store, a migration that is interrupted by a
+    /// crash, Errc::unavailable or Errc::unknown keeps its progress, and the next call continues it.
     ///
     /// @retval Errc::incompatible The name belongs to a table or to a map with a different key type, some rows cannot
     ///     be read as `Value`, or a newer program has migrated the map. Nothing is changed.
-    /// @retval Errc::locked A migration is needed but this process has the map open with a different type, or other
-    ///     processes keep changing the map's definition.
+    /// @retval Errc::locked A migration is needed but this process has the map open with a different type, or the
+    ///     map's definition must change while other processes are upgrading it or keep changing it.
     /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
     /// @retval Errc::closed The store is closed.
     /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,

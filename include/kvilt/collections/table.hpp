@@ -99,14 +99,17 @@ public:
     /// are not unique. An index whose computed key has a different version is rebuilt, and so is an index that kvilt
     /// 0.13 or earlier built on a vector as a whole.
     ///
-    /// If a migration fails, or the call returns one of the first five codes below, the table is left unchanged.
+    /// If a migration fails, or the call returns one of the first five codes below, the table is left unchanged. In a
+    /// remote store, an upgrade that is interrupted by a crash, Errc::unavailable or Errc::unknown keeps its progress,
+    /// and the next call continues it.
     ///
     /// @retval Errc::incompatible The name belongs to a map or to a table with a different primary key, some rows
     ///     cannot be read as `Row`, a newer program has migrated the table, or an undeclared unique index would block
     ///     writes or be lost.
     /// @retval Errc::exists Existing rows violate a new unique index.
     /// @retval Errc::locked An index must be built or dropped or a migration run, but this process has the table open
-    ///     with a different type or different indexes.
+    ///     with a different type or different indexes. In a remote store, also if the table's definition must change
+    ///     while another version of the program is upgrading it.
     /// @retval Errc::invalid_argument A migration changed a row's primary key, a key or index field is not one of the
     ///     row's stored fields, two indexes have the same computed key name and version, or the call was made
     ///     inside a transaction on `store`.
@@ -165,7 +168,11 @@ public:
     /// not return those that it has reserved in advance. Rows may also commit in a different order than their ids.
     /// Only a transaction that first puts a row with an id beyond the sequence conflicts with other inserts.
     ///
+    /// In a remote store, threads of one client that insert at the same time reserve their ids together, before they
+    /// write. Their rows may then commit in a different order than their ids too, and a call that fails leaves a gap.
+    ///
     /// Compared with put(), the call costs two more point lookups, a seek in each shard and one more record in the log.
+    /// In a remote store, it takes three round trips, or four in a transaction.
     ///
     /// @retval Errc::invalid_argument The row's id is not 0. To choose the id yourself, call put_if_absent().
     /// @retval Errc::exists The row would violate a unique index. An enclosing transaction can still commit.
@@ -237,10 +244,12 @@ public:
             old = row;
             return true;
         };
-        const auto attempt = [&](const Definition& current) {
+        const auto attempt = [&](const Definition& current) -> Result<bool> {
             if constexpr (collections::CommitsRows<Backend>)
-                if (IndexSet::has_entries(current))
+                if (IndexSet::has_entries(current)) {
+                    KVILT_TRY(indexes().prefetch(*backend_, row, key));
                     return indexes().change_row(*backend_, current, key, options, false, create);
+                }
             return collections::swap_value(*backend_, current, key, std::nullopt, Bytes(current.encode(row)), options);
         };
         return this->honor_sync(options, this->write_conditionally(attempt));
@@ -415,7 +424,7 @@ public:
     /// An index that this table type declares is never dropped. Other processes that use the index get
     /// Errc::incompatible until they reopen the table, which rebuilds the index. The cost does not depend on
     /// the number of rows. If it is interrupted by a crash, the next open() of a table type with indexes erases the
-    /// remaining entries.
+    /// remaining entries. In a remote store, the call also drops an unfinished index whose builder has died.
     ///
     /// @param fields The names of the indexed fields or computed keys, in order.
     /// @return true if the index was dropped; false if there was no such index.
@@ -774,6 +783,7 @@ private:
                         old = row;
                         return true;
                     };
+                    KVILT_TRY(indexes().prefetch(*backend_, row, key));
                     KVILT_TRY(indexes().change_row(*backend_, current, key, options, false, replace));
                     return collections::committed(*backend_, options);
                 }
@@ -796,16 +806,17 @@ private:
         if (row.*partition != 0)
             return failure(Errc::invalid_argument, "insert",
                            "the row already has an id: set it to 0 to get a new one, or call put_if_absent()");
-        for (;;) {
-            KVILT_TRY_ASSIGN(next, indexes().sequence_in(*backend_, current).template next<Id>());
-            const Id id = next.id;
+        for (std::size_t losses = 0;; ++losses) {
+            auto sequence = indexes().sequence_in(*backend_, current);
+            KVILT_TRY_ASSIGN(id, sequence.template choose<Id>(losses));
+            const std::string key = *find_key(id);
             const auto create = [&](std::optional<Row>& old) {
                 if (old) return false;
                 old.emplace(row).*partition = id;
                 return true;
             };
-            KVILT_TRY_ASSIGN(written, indexes().change_row(*backend_, current, *find_key(id), options, false, create,
-                                                           !next.is_reserved));
+            KVILT_TRY(indexes().prefetch(*backend_, row, key));
+            KVILT_TRY_ASSIGN(written, indexes().change_row(*backend_, current, key, options, false, create, &sequence));
             if (!written) continue; // another writer has taken the id
             row.*partition = id;
             return true;

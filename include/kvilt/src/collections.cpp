@@ -21,6 +21,7 @@
 #include <kvilt/detail/collections/schema/rename_and_drop.ipp>
 #include <kvilt/detail/collections/schema/rewrite_rows.ipp>
 #include <kvilt/detail/collections/schema/upgrade.ipp>
+#include <kvilt/detail/collections/schema/upgrade_lease.ipp>
 
 namespace kvilt::collections {
 

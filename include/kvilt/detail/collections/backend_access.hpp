@@ -14,8 +14,11 @@
 #include <kvilt/detail/front/backend_access.hpp>
 
 #include <optional>
+#include <span>
+#include <string>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace kvilt {
 
@@ -39,6 +42,22 @@ inline constexpr bool is_per_key_ring =
 // Whether this is the backend of a transaction, which buffers all writes until it commits.
 template <class Backend>
 concept InTransaction = Provides<Backend, Capability::in_transaction>;
+
+// Whether the store behind this backend can be one in which every call is a round trip.
+template <class Backend>
+concept MayBeRemote = Provides<Backend, Capability::remote> || Provides<Backend, Capability::type_erased>;
+
+template <class Backend>
+constexpr bool is_remote(const Backend& backend) noexcept {
+    return detail::actual_capabilities(backend).has(Capability::remote);
+}
+
+// Reads `keys` in a transaction on a remote store, so that reading them one by one afterwards costs no round trips.
+template <class Backend>
+Result<void> prefetch(const Backend& transaction, std::span<const std::string> keys) {
+    const std::vector<Bytes> wanted(keys.begin(), keys.end());
+    return detail::read_many(transaction, wanted, {}, [](std::size_t, const Record&) {});
+}
 
 using detail::shard_count;
 using detail::shard_cursor;

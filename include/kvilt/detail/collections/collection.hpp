@@ -231,7 +231,7 @@ public:
                 current = fresh;
             }
             auto written = attempt(*current);
-            if (written || written.error() != Errc::conflict || current->fence.holds()) [[likely]]
+            if (written || !must_retry(*current, written.error().code)) [[likely]]
                 return written;
         }
     }
@@ -248,6 +248,12 @@ public:
 
 private:
     KVILT_DECL Result<void> check_index(const CatalogueEntry& entry, std::size_t position) const;
+
+    // Whether a write failed only because `current` is out of date, or lists an index whose builder has died.
+    [[gnu::cold]] KVILT_DECL bool must_retry(const Definition& current, Errc error) const;
+
+    // Cancels the upgrade of a shared collection if its lease has lapsed. Returns whether to reload.
+    KVILT_DECL Result<bool> cancel_lapsed_upgrade(const Definition& current) const;
 
     // Makes the changes to the entry that open() could not make in a full or read-only store, or that only a writer
     // needs. Returns whether to reload.

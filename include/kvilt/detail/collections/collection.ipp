@@ -6,6 +6,7 @@
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
+#include <kvilt/detail/collections/schema/upgrade_lease.hpp>
 #include <kvilt/detail/core/assert.hpp>
 
 #include <algorithm>
@@ -254,10 +255,31 @@ KVILT_DECL bool Collection::may_disable(const CatalogueIndex& index) const {
            index.state == IndexState::readable && program_->lacks_code_for(index);
 }
 
+KVILT_DECL bool Collection::must_retry(const Definition& current, Errc error) const {
+    if (error == Errc::conflict) return !current.fence.holds();
+    if (!program_->is_shared || current.entry.upgrader.empty()) return false;
+    if (error != Errc::incompatible && !(error == Errc::exists && current.entry.builds_unique_index())) return false;
+    const Result<const Definition*> fresh = reload();
+    return fresh && (*fresh != &current || cancel_lapsed_upgrade(current) == true);
+}
+
+// The next open() that can erase keys reclaims the upgrade's garbage.
+KVILT_DECL Result<bool> Collection::cancel_lapsed_upgrade(const Definition& current) const {
+    KVILT_TRY_ASSIGN(lapsed, has_lapsed(catalogue_, current.entry));
+    if (!lapsed) return false;
+    StoredEntry stored = current.stored();
+    CatalogueEntry entry = current.entry;
+    entry.cancel_upgrade();
+    KVILT_TRY(catalogue_.replace(stored, std::move(entry)));
+    current.fence.broken.store(true);
+    return true;
+}
+
 // In a local store, an upgrade with another signature cannot be running while this handle exists.
 KVILT_DECL Result<bool> Collection::finish_open(const Definition& current) const {
     CatalogueEntry entry = current.entry;
     if (is_draft_ || entry.kind != program_->kind || entry.key != program_->key) return false;
+    if (program_->is_shared && *current.write_error == Errc::locked) return cancel_lapsed_upgrade(current);
     if (!program_->is_shared && entry.upgrader != program_->signature()) entry.cancel_upgrade();
     auto declared = declare(entry, *program_);
     if (!entry.upgrader.empty() || !declared || declared->stage() != entry.stage() ||

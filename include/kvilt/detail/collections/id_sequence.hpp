@@ -6,6 +6,7 @@
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
 #include <kvilt/detail/collections/schema/catalogue_copy.hpp>
+#include <kvilt/detail/collections/schema/pause.hpp>
 #include <kvilt/detail/collections/schema/reserved_ids.hpp>
 #include <kvilt/detail/core/assert.hpp>
 
@@ -34,6 +35,8 @@ namespace kvilt::collections {
 //   5. A transaction raises the marks either inside or outside, but never both, because it would conflict with itself.
 //      Its first need decides. A put() of a row with a larger id chooses the inside, so that it can be rolled back.
 //      So does an upgrade.
+//   6. In a remote store, a lost race costs round trips. An insert() that overlaps with another one of its process
+//      therefore reserves its id too, and they share one block: see IdRounds.
 //
 // An object serves one attempt at a write, and must outlive the RowCommit's commit().
 template <class Backend>
@@ -49,6 +52,38 @@ public:
 
     IdSequence(Backend& backend, const Collection& table, const Definition& current)
         : backend_(backend), table_(table), current_(current), key_(sequence_key(current.entry.number)) {}
+    IdSequence(const IdSequence&) = delete;
+    IdSequence& operator=(const IdSequence&) = delete;
+    ~IdSequence() {
+        if (MayBeRemote<Backend> && inserts_ != nullptr) --*inserts_;
+    }
+
+    // Returns the id that insert() should try after it has lost `losses` ids to other writers.
+    template <class Id>
+    Result<Id> choose([[maybe_unused]] std::size_t losses) {
+        bool reserves = false;
+        if constexpr (MayBeRemote<Backend> && !InTransaction<Backend>)
+            if (collections::is_remote(backend_)) {
+                inserts_ = &current_.reserved_ids().rounds().inserts;
+                reserves = ++*inserts_ > 1;
+                if (!reserves && losses != 0) back_off(losses);
+            }
+        KVILT_TRY_ASSIGN(chosen, next<Id>(reserves));
+        is_reserved_ = chosen.is_reserved;
+        return chosen.id;
+    }
+
+    // Establishes invariant 2 for a write to `row_key`. If the id comes from chosen->choose(), returns false if another
+    // writer has taken it. With `guesses`, only the commit finds that out.
+    Result<bool> cover(RowCommit<Backend>& commit, Bytes row_key, const IdSequence* chosen, bool guesses) {
+        if (chosen != nullptr && chosen->is_reserved_ && collections::is_remote(backend_)) return true;
+        if (chosen != nullptr && guesses) {
+            chosen->add_raise(commit, id_in(row_key));
+            return true;
+        }
+        KVILT_TRY_ASSIGN(raised, raise(commit, row_key));
+        return raised || chosen == nullptr || chosen->is_reserved_;
+    }
 
     // Raises the mark to the id in `row_key`, or adds a write to `commit` that does. Returns whether it added one.
     Result<bool> raise(RowCommit<Backend>& commit, Bytes row_key) {
@@ -62,15 +97,13 @@ public:
                     return false;
                 }
                 backend_.sequence_mode() = Mode::inside;
-            } else if (!detail::actual_capabilities(backend_).has(Capability::remote)) {
+            } else if (!collections::is_remote(backend_)) {
                 KVILT_TRY(outside().covers(id)); // only to give up the id if it is reserved
             }
         }
         KVILT_TRY_ASSIGN(is_covered, covers(id));
         if (is_covered) return false;
-        current_.reserve_id(key_, id);
-        commit.expect(key_, mark_);
-        commit.put_without_deadline(key_, id);
+        add_raise(commit, id);
         return true;
     }
 
@@ -90,15 +123,21 @@ public:
         }
     }
 
-    // Returns the id that insert() should try next.
+    // Returns an unused id, which is reserved if `reserves` is set.
     template <class Id>
-    Result<Next<Id>> next(bool reserves = false) {
+    Result<Next<Id>> next(bool reserves) {
         if constexpr (InTransaction<Backend>)
             if (chooses_outside()) {
                 KVILT_TRY_ASSIGN(reserved, outside().template next<Id>(true));
                 return Next<Id>{reserved.id, true};
             }
         ReservedIds& in_advance = current_.reserved_ids();
+        if constexpr (MayBeRemote<Backend> && !InTransaction<Backend>)
+            if (reserves && collections::is_remote(backend_)) {
+                const auto reserve = [this](std::uint64_t count) { return reserve_block<Id>(count); };
+                KVILT_TRY_ASSIGN(id, in_advance.rounds().take(reserve));
+                return Next<Id>{static_cast<Id>(id), true};
+            }
         const std::uint64_t zero = CatalogueCopy::id_number(encoded(Id{0}));
         for (;;) {
             KVILT_TRY_ASSIGN(last, last_id<Id>());
@@ -106,14 +145,10 @@ public:
             if (taken != 0) return Next<Id>{static_cast<Id>(taken - zero), true};
 
             const std::uint64_t left = static_cast<std::uint64_t>(std::numeric_limits<Id>::max()) - last;
-            if (left == 0)
-                return failure(Errc::full, "insert",
-                               current_.entry.name + " has used its largest possible id, " + std::to_string(last) +
-                                   ": copy the rows into a table with a wider id");
+            if (left == 0) return exhausted(last);
             if (!reserves) return Next<Id>{static_cast<Id>(last + 1), false};
 
-            const bool is_shared = detail::actual_capabilities(backend_).has(Capability::remote);
-            const std::uint64_t end = last + (is_shared ? 1 : std::min(in_advance.next_block(), left));
+            const std::uint64_t end = last + std::min(in_advance.next_block(), left);
             KVILT_TRY_ASSIGN(swapped, swap_mark(encoded(static_cast<Id>(end))));
             if (!swapped) continue;
             in_advance.add(zero + last + 1, zero + end);
@@ -131,6 +166,31 @@ public:
     }
 
 private:
+    void add_raise(RowCommit<Backend>& commit, Bytes id) const {
+        current_.reserve_id(key_, id);
+        commit.expect(key_, mark_);
+        commit.put_without_deadline(key_, id);
+    }
+
+    // Reserves up to `count` ids in a remote store.
+    template <class Id>
+    Result<IdRounds::Block> reserve_block(std::uint64_t count) {
+        for (std::size_t losses = 1;; back_off(losses++)) {
+            KVILT_TRY_ASSIGN(last, last_id<Id>());
+            const std::uint64_t some =
+                std::min(count, static_cast<std::uint64_t>(std::numeric_limits<Id>::max()) - last);
+            if (some == 0) return exhausted(last);
+            KVILT_TRY_ASSIGN(swapped, swap_mark(encoded(static_cast<Id>(last + some))));
+            if (swapped) return IdRounds::Block{last + 1, some};
+        }
+    }
+
+    std::unexpected<Error> exhausted(std::uint64_t last) const {
+        return failure(Errc::full, "insert",
+                       current_.entry.name + " has used its largest possible id, " + std::to_string(last) +
+                           ": copy the rows into a table with a wider id");
+    }
+
     auto outside() const {
         return IdSequence<std::remove_reference_t<decltype(backend_.outside())>>(backend_.outside(), table_, current_);
     }
@@ -187,6 +247,13 @@ private:
             above.from = table_.rows() + *mark_ + "\xff"; // a row's key continues with the high byte of `placed`, 0
         for (std::size_t shard = 0; shard < collections::shard_count(backend_); ++shard) {
             auto rows = collections::shard_cursor(backend_, shard, above);
+            // A remote cursor may have read its first page already, so a step forward is cheaper than a step back.
+            if (MayBeRemote<Backend> && collections::is_remote(backend_)) {
+                const bool has_rows = rows.next();
+                KVILT_TRY(rows.status());
+                if (!has_rows) continue;
+                rows.seek(*above.to);
+            }
             if (rows.prev() && (!largest || id_in(rows.key()) > *largest)) largest = id_in(rows.key());
             KVILT_TRY(rows.status());
         }
@@ -198,6 +265,8 @@ private:
     const Definition& current_;
     std::string key_;
     std::optional<std::string> mark_{};
+    bool is_reserved_ = false;                    // the result of choose()
+    std::atomic<std::size_t>* inserts_ = nullptr; // set if IdRounds counts this insert
 };
 
 } // namespace kvilt::collections

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/collections/secondary_index.hpp>
+#include <kvilt/detail/collections/change_rows.hpp>
 #include <kvilt/detail/collections/change_value.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
 #include <kvilt/detail/collections/id_sequence.hpp>
@@ -21,6 +22,32 @@
 #include <vector>
 
 namespace kvilt::collections {
+
+// Reads the row `key` and those of its `entries` that are in unique indexes: see IndexSet::prefetch().
+template <class Backend>
+[[gnu::noinline]] Result<void> prefetch_unique_keys(const Backend& transaction, const Collection& table,
+                                                    const std::string& key, std::span<const IndexEntry> entries) {
+    std::vector<std::string> keys{key};
+    for (const IndexEntry& entry : entries)
+        for (std::size_t n = 0; n < table.indexes().size(); ++n)
+            if (table.indexes()[n].unique && entry.key.starts_with(table.index_prefixes()[n]))
+                keys.push_back(entry.key);
+    return collections::prefetch(transaction, keys);
+}
+
+// Whether the store has each of these entries. A remote store is asked for all of them at once.
+template <class Backend>
+Result<bool> has_all_entries(const Backend& backend, const std::vector<IndexEntry>& entries, ReadAtOf<Backend> at) {
+    std::vector<Bytes> keys;
+    for (const IndexEntry& entry : entries) keys.push_back(entry.key);
+    std::size_t same = 0;
+    const auto compare = [&](std::size_t n, const Record& found) { same += found.cell.value == entries[n].value; };
+    if constexpr (MayBeRemote<Backend>)
+        KVILT_TRY(detail::read_many(backend, keys, at, compare));
+    else
+        KVILT_TRY(detail::read_one_by_one(backend, keys, at, compare));
+    return same == entries.size();
+}
 
 // Index maintenance
 //
@@ -68,14 +95,16 @@ public:
 
     // Like change_value(), but also updates the index entries. Starts over if another writer changes the row or claims
     // one of its unique keys. If `options` sets no TTL, `keeps_deadline` decides whether the row keeps its deadline.
-    // With `needs_new_id`, returns false if the sequence has already reached the row's id.
+    // `chosen` is the sequence that has just chosen the row's id, if any. Returns false if another writer got that id.
     template <class Backend, class Options, class Change>
     Result<bool> change_row(Backend& backend, const Definition& current, const std::string& key, const Options& options,
-                            bool keeps_deadline, Change& change, [[maybe_unused]] bool needs_new_id = false) const {
+                            bool keeps_deadline, Change& change, const IdSequence<Backend>* chosen = nullptr) const {
         KVILT_ASSERT(key.starts_with(rows()));
-        for (;;) {
+        for (bool guesses = !InTransaction<Backend> && collections::is_remote(backend);; guesses = false) {
             RowCommit<Backend> commit(backend, key, current.fence);
-            KVILT_TRY_ASSIGN(present, commit.read());
+            if (guesses) commit.guess_unique_keys();
+            if (!guesses || chosen == nullptr) KVILT_TRY(commit.read()); // a new id has no row yet
+            const bool present = commit.is_present();
             const auto stored = present ? std::optional<Bytes>(commit.stored()) : std::nullopt;
             std::optional<Row> row;
             if (present) {
@@ -112,12 +141,23 @@ public:
             [[maybe_unused]] auto sequence = sequence_in(backend, current);
             if constexpr (has_sequence)
                 if (!present || !row || commit.moves_deadline()) {
-                    KVILT_TRY_ASSIGN(raised, sequence.raise(commit, key));
-                    if (needs_new_id && !raised) return false;
+                    KVILT_TRY_ASSIGN(is_own, sequence.cover(commit, key, chosen, guesses));
+                    if (!is_own) return false;
                 }
             KVILT_TRY_ASSIGN(written, commit.commit(options));
             if (written) return true;
         }
+    }
+
+    // Precedes a change_row() that will write `row`. A transaction cannot guess that unique keys are free, because it
+    // must report a violation at once. In a remote store, it therefore reads them together with the row.
+    template <class Backend>
+    Result<void> prefetch([[maybe_unused]] const Backend& backend, [[maybe_unused]] const Row& row,
+                          [[maybe_unused]] const std::string& key) const {
+        if constexpr (count != 0 && InTransaction<Backend> && MayBeRemote<Backend>)
+            if (collections::is_remote(backend)) [[unlikely]]
+                return collections::prefetch_unique_keys(backend, *table_, key, entries_of_row(row, key));
+        return {};
     }
 
     template <class Backend>
@@ -157,9 +197,11 @@ public:
                 return collections::erase_rows<S>(backend, kvilt::prefix(rows()), current.fence, options);
         if constexpr (InTransaction<Backend> || !erases_ranges) {
             const auto erase = [](std::optional<Row>& row) { return std::exchange(row, std::nullopt).has_value(); };
-            return collections::visit_keys(backend, rows(), every_row, [&](const std::string& key) -> Result<void> {
-                KVILT_TRY(change_row(backend, current, key, options, true, erase));
-                return {};
+            return collections::visit_chunks(backend, rows(), every_row, [&](const std::vector<std::string>& keys) {
+                return collections::change_each(backend, keys, [&](const std::string& key) -> Result<void> {
+                    KVILT_TRY(change_row(backend, current, key, options, true, erase));
+                    return {};
+                });
             });
         } else {
             Batch batch;
@@ -171,8 +213,8 @@ public:
         }
     }
 
-    // Adds the erasure of a stored row and its entries, if a query over `selected` returns it. No index may be
-    // `building`, and the caller must have brought the sequence up to date.
+    // Adds the erasure of a stored row and its entries, if a query over `selected` returns it. No unique index
+    // may be `building`, and the caller must have brought the sequence up to date.
     Result<void> add_erase(Batch& batch, const Definition& current, const Range& selected, Bytes key,
                            Bytes stored) const {
         KVILT_TRY_ASSIGN(row, decode_row<Row>(*table_, key, stored));
@@ -198,24 +240,26 @@ public:
     // rows.
     template <class Backend, class Pinned, class KeyOf>
     Result<std::uint64_t> verify(const Backend& backend, const Pinned& pinned, KeyOf key_of) const {
+        constexpr std::size_t unchecked_max = 1'024;
         std::uint64_t row_count = 0;
         std::uint64_t expected = 0;
+        std::vector<IndexEntry> unchecked;
+        const auto check_entries = [&]() -> Result<void> {
+            KVILT_TRY_ASSIGN(has_all, collections::has_all_entries(backend, unchecked, pinned.at()));
+            expected += std::exchange(unchecked, {}).size();
+            if (has_all) return {};
+            return disagreement("a row is missing from an index; if the index has a computed key whose function has "
+                                "changed, raise its version");
+        };
         const auto check_row = [&](Bytes key, Bytes value) -> Result<void> {
             ++row_count;
             KVILT_TRY_ASSIGN(row, decode_row<Row>(*table_, key, value));
             if (key != key_of(row)) return disagreement("a row is stored under the wrong key");
-            for (const IndexEntry& entry : entries_of_row(row, key)) {
-                ++expected;
-                bool same = false;
-                KVILT_TRY(detail::view_value(backend, entry.key, pinned.at(),
-                                             [&](Bytes found) { same = found == entry.value; }));
-                if (!same)
-                    return disagreement("a row is missing from an index; if the index has a computed key whose "
-                                        "function has changed, raise its version");
-            }
-            return {};
+            for (IndexEntry& entry : entries_of_row(row, key)) unchecked.push_back(std::move(entry));
+            return unchecked.size() < unchecked_max ? Result<void>() : check_entries();
         };
         KVILT_TRY(for_each_entry(backend, rows(), pinned, check_row));
+        KVILT_TRY(check_entries());
         std::uint64_t entries = 0;
         for (const std::string& first : table_->index_prefixes())
             KVILT_TRY(for_each_entry(backend, first, pinned, [&](Bytes, Bytes) {

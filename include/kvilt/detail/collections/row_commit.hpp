@@ -29,12 +29,18 @@ public:
         batch_.require(fence);
     }
 
-    // Returns whether the row exists. If it does, stored() returns its value.
+    // Returns whether the row exists. If it does, stored() returns its value. Without this call, commit() requires the
+    // row to be absent.
     Result<bool> read() {
         present_ = detail::read_stored(backend_, key_, {}, stored_);
         return present_;
     }
+    bool is_present() const noexcept { return *present_; }
     const std::string& stored() const noexcept { return stored_.value; }
+
+    // Saves the round trips of a remote store: change_entry() then assumes that no other row holds a unique key, and
+    // leaves it to commit() to check that. If commit() returns false, the next attempt must not guess.
+    void guess_unique_keys() noexcept { guesses_ = true; }
 
     // Sets the deadline for all later puts. If `options` has a TTL, the deadline is computed from that TTL. Without a
     // TTL, the row keeps its current deadline if `stays` is true, and never expires if `stays` is false.
@@ -69,7 +75,9 @@ public:
         if (before == after && !moves_deadline()) return {};
         if (before != after && !before.key.empty()) KVILT_TRY(erase_entry(index, before));
         if (after.key.empty()) return {};
-        if (index.unique) {
+        if (MayBeRemote<Backend> && index.unique && guesses_) {
+            expect(after.key, before == after ? std::optional<Bytes>(after.value) : std::nullopt);
+        } else if (index.unique) {
             detail::StoredValue row;
             KVILT_TRY_ASSIGN(taken, detail::read_stored(backend_, after.key, {}, row));
             if (taken && row.value != after.value) return unique_violation(table, index, row.value);
@@ -108,6 +116,7 @@ private:
 
     Backend& backend_;
     Bytes key_;
+    bool guesses_ = false;
     Result<bool> present_ = false;
     detail::StoredValue stored_{};
     Deadline next_deadline_ = no_deadline;

@@ -103,13 +103,22 @@ protected:
             }
             ++count;
         }
+        // A shared store returns the catalogue entry in the same round trip. If that is unchanged, the collection
+        // exists.
+        const detail::Fence& entry = collection_->definition().fence;
+        if (MayBeRemote<BackendOf<S>> && collection_->program().is_shared && !encoded.empty())
+            encoded.push_back(entry.key);
         const std::vector<Bytes> wanted(encoded.begin(), encoded.end());
+        bool exists = false;
         std::vector<std::pair<std::size_t, std::string>>
             found; // decoded later: a migration function may call the store
         KVILT_TRY(detail::read_many(*backend_, wanted, at_.at(), [&](std::size_t n, const Record& record) {
-            found.emplace_back(n, record.cell.value);
+            if (n < positions.size())
+                found.emplace_back(n, record.cell.value);
+            else
+                exists = entry.value == record.cell.value;
         }));
-        if (found.size() < wanted.size()) KVILT_TRY(check_exists());
+        if (found.size() < positions.size() && !exists) KVILT_TRY(check_exists());
         std::vector<std::optional<Value>> values(count);
         for (const auto& [n, stored] : found) {
             KVILT_TRY_ASSIGN(value, decode_row<Value>(*collection_, wanted[n], stored));

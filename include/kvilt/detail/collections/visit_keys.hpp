@@ -32,14 +32,6 @@ Result<void> visit_chunks(Backend& backend, const std::string& first, Select sel
     return {};
 }
 
-// Like visit_chunks(), but calls visit(key) for each key.
-template <class Backend, class Select, class Visitor>
-Result<void> visit_keys(Backend& backend, const std::string& first, Select select, Visitor visit) {
-    return collections::visit_chunks(backend, first, select, [&](const std::vector<std::string>& keys) -> Result<void> {
-        for (const std::string& key : keys) KVILT_TRY(visit(key));
-        return {};
-    });
-}
 inline constexpr auto every_row = [](Bytes) { return true; };
 
 } // namespace kvilt::collections

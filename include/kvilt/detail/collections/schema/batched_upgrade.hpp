@@ -56,6 +56,26 @@ private:
     Result<void> status_{};
 };
 
+struct ScannedRow {
+    std::string key; // without the prefix of the scan
+    detail::StoredValue stored;
+};
+
+// Copies the first rows of a PrefixScan, at most `rows_max` and about 8 MiB, so that no cursor stays open.
+template <class Backend>
+Result<std::vector<ScannedRow>> scan_chunk(const Backend& backend, const std::string& first, Bytes from,
+                                           std::size_t rows_max = 4'096) {
+    std::vector<ScannedRow> chunk;
+    PrefixScan<Backend> rows(backend, first, from);
+    for (std::size_t bytes = 0; rows.valid(); rows.next()) {
+        chunk.push_back({std::string(rows.key()), {std::string(rows.value()), DeadlineStamp::read(rows.cell())}});
+        bytes += rows.key().size() + rows.value().size();
+        if (chunk.size() == rows_max || bytes >= 8_MiB) break;
+    }
+    KVILT_TRY(rows.status());
+    return chunk;
+}
+
 // An order-independent checksum of index entries. It compares the entries that the rows call for with those that an
 // index has, in one scan instead of a point lookup per row.
 struct IndexDigest {
@@ -70,6 +90,14 @@ struct IndexDigest {
     }
     bool operator==(const IndexDigest&) const = default;
 };
+
+inline std::unexpected<Error> duplicate_in_new_index(const CatalogueEntry& table, const CatalogueIndex& index,
+                                                     Bytes row_key) {
+    auto violation = unique_violation(table, index, row_key);
+    violation.error().operation = "build index";
+    violation.error().subject += ": resolve the duplicates in a migration, or before you declare the index";
+    return violation;
+}
 
 // Steps 2 and 4 of an upgrade in a local store: see Upgrade.
 template <class Backend>
@@ -251,12 +279,7 @@ private:
         return for_each_entry([&](PendingIndex& one, const IndexEntry& entry, const Cell& row) -> Result<void> {
             std::optional<std::string> owner;
             KVILT_TRY(detail::copy_value(backend_, entry.key, owner));
-            if (owner && *owner != entry.value) {
-                auto violation = unique_violation(table_.entry, *one.index, entry.value);
-                violation.error().operation = "build index";
-                violation.error().subject += ": resolve the duplicates in a migration, or before you declare the index";
-                return violation;
-            }
+            if (owner && *owner != entry.value) return duplicate_in_new_index(table_.entry, *one.index, entry.value);
             if (owner) return {};
             // A duplicate may have overwritten the entry and then expired. Commit now, for the next row to see it.
             put({}, entry.key, row, entry.value);

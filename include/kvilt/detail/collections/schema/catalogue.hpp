@@ -43,7 +43,7 @@ public:
     template <class S>
     static Catalogue of(BackendOf<S>& backend) {
         return {&backend,
-                {read_from<S>, swap_in<S>, sync_shards<S>, settle_shards<S>},
+                {read_from<S>, swap_in<S>, sync_shards<S>, settle_shards<S>, time_in<S>},
                 backend.collections_in_use(),
                 detail::catalogue_place(backend)};
     }
@@ -113,7 +113,10 @@ public:
     // Orders all earlier writes before all later ones, for crashes and for checkpoints: see settle_shards().
     Result<void> settle() const { return calls_.settle(backend_); }
 
-    // Returns the stored bytes of an entry or a staged row.
+    // Returns the time of a remote store's TTL clock, or no_deadline if it has none.
+    Result<Deadline> now() const { return calls_.now(backend_); }
+
+    // Returns the stored bytes of an entry, a lease or a staged row.
     Result<Value> read(Bytes key) const { return calls_.read(backend_, key); }
 
     // On a ring with vector clocks, concurrent writes (during a network partition, say) give a catalogue key siblings.
@@ -126,6 +129,7 @@ private:
         Result<bool> (*swap)(void*, Bytes, const Value&, Bytes);
         Result<void> (*sync)(void*);
         Result<void> (*settle)(void*);
+        Result<Deadline> (*now)(void*);
     };
 
     // Holds CollectionsInUse::ring_mutex().
@@ -217,6 +221,15 @@ private:
         if constexpr (Provides<BackendOf<S>, Capability::partition_commits, Capability::syncs>)
             return static_cast<BackendOf<S>*>(backend)->sync();
         return sync_shards<S>(backend);
+    }
+
+    template <class S>
+    static Result<Deadline> time_in([[maybe_unused]] void* backend) {
+        if constexpr (MayBeRemote<BackendOf<S>> && Provides<BackendOf<S>, Capability::deadlines, Capability::expires>)
+            return static_cast<BackendOf<S>*>(backend)->deadline_of(
+                typename BackendOf<S>::PutOptions{.expires_in = std::chrono::microseconds(1)});
+        else
+            return no_deadline;
     }
 
     void* backend_;

@@ -106,6 +106,7 @@ struct CatalogueEntry {
             if (select(index)) garbage.push_back(index.number);
         return erase_where(indexes, select) != 0;
     }
+    KVILT_DECL bool builds_unique_index() const noexcept;
     // Rolls back an upgrade that has not been published.
     KVILT_DECL void cancel_upgrade();
     bool operator==(const CatalogueEntry&) const = default;

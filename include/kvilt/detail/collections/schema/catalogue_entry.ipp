@@ -28,6 +28,12 @@ KVILT_DECL const CatalogueIndex* CatalogueEntry::find_index(const CatalogueIndex
     return nullptr;
 }
 
+KVILT_DECL bool CatalogueEntry::builds_unique_index() const noexcept {
+    for (const CatalogueIndex& index : indexes)
+        if (index.unique && index.state == IndexState::building) return true;
+    return false;
+}
+
 KVILT_DECL void CatalogueEntry::cancel_upgrade() {
     if (std::exchange(upgrader, {}).empty()) return;
     discard_indexes([](const CatalogueIndex& index) { return index.state == IndexState::building; });

@@ -21,6 +21,12 @@
 
 namespace kvilt::collections {
 
+// How this client upgrades the collections of a shared store. Tests change the values before they open a collection.
+struct UpgradePace {
+    std::uint64_t lease_us = 10'000'000;
+    std::size_t batch_rows_max = 128; // also the most work that an interruption can lose
+};
+
 // Thread-safe. Never calls into the store or into user code.
 class CollectionsInUse {
 public:
@@ -70,6 +76,7 @@ public:
     auto& ring_mutex() noexcept { return ring_mutex_; }
 
     CatalogueCopy& copy() noexcept { return copy_; }
+    UpgradePace& pace() noexcept { return pace_; }
 
 private:
     struct Use {
@@ -89,6 +96,7 @@ private:
     std::map<std::uint64_t, State> collections_{};
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};
+    UpgradePace pace_{};
     std::atomic<bool> is_being_filled_{false};
 };
 

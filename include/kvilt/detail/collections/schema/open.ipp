@@ -6,6 +6,7 @@
 #include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/open.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
+#include <kvilt/detail/collections/schema/upgrade_lease.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/lean_vector.hpp>
 
@@ -270,6 +271,11 @@ private:
                     (program.migration != 0 || !program.indexes.empty() || !base.indexes.empty());
         // An upgrade with the same signature may have had different migration functions, or its entry may be corrupt.
         joins_ = !base.upgrader.empty() && must_build() && lists_indexes && migrates_ == (base.staging != 0);
+        stands_by_ = program.is_shared && !stored_.entry.upgrader.empty() && !must_build() && target_ == base;
+        if (!stands_by_) return {};
+        target_ = stored_.entry;
+        KVILT_TRY_ASSIGN(history, SchemaHistory::open(target_, program_)); // with the defaults that the upgrade pinned
+        history_ = std::move(history);
         return {};
     }
 
@@ -339,7 +345,7 @@ private:
     // Deals with one leftover of earlier upgrades and releases. Returns true if there was none.
     Result<bool> clean_up(bool changes) {
         constexpr std::size_t legacy_bytes_max = 4'096; // above this, decoding the list on every open() is too slow
-        if (!exists()) return true;
+        if (!exists() || stands_by_) return true;
         const CatalogueEntry& entry = stored_.entry;
         const bool is_legacy = stored_.key == map_catalogue_key;
         if (must_build() || !target_.garbage.empty() || !entry.upgrader.empty() || entry.staging != 0 || is_legacy)
@@ -348,7 +354,7 @@ private:
         if (is_legacy && (changes || stored_.bytes->size() > legacy_bytes_max) && !std::exchange(has_imported_, true))
             static_cast<void>(catalogue_.import_legacy_list()); // a full or read-only store can still be opened
         else if (!entry.upgrader.empty())
-            KVILT_TRY(abandon());
+            KVILT_TRY(displace_upgrade());
         else if (!entry.garbage.empty() && work_.erase != nullptr &&
                  std::exchange(erased_, entry.garbage.back()) != entry.garbage.back())
             static_cast<void>(erase_garbage(catalogue_, stored_, work_)); // on error, the next open() resumes
@@ -391,6 +397,17 @@ private:
                 entry.defaults.push_back({program_->migration, field.path, std::string(field.shape),
                                           defaults[field.owner][field.position], true});
         }
+    }
+
+    // Cancels an upgrade that this program cannot continue, unless another process is still running it.
+    Result<void> displace_upgrade() {
+        KVILT_TRY_ASSIGN(lapsed, program_->is_shared ? has_lapsed(catalogue_, stored_.entry) : Result<bool>(true));
+        if (!lapsed)
+            return named({Errc::locked, 0, "",
+                          "another version of the program is upgrading it, and this version has to change it too: try "
+                          "again later"});
+        KVILT_TRY(abandon());
+        return {};
     }
 
     // Cancels the upgrade. Returns false if the entry has changed concurrently.
@@ -444,7 +461,8 @@ private:
     bool has_indexes_ = false;
     bool migrates_ = false;
     bool drops_indexes_ = false;
-    bool joins_ = false; // another process has begun the same upgrade
+    bool joins_ = false;     // the same upgrade has already begun
+    bool stands_by_ = false; // another upgrade has begun, and this program needs no change
 
     std::unique_lock<detail::ReentrantMutex> lock_{};
     std::uint64_t locked_number_ = 0;
@@ -452,6 +470,7 @@ private:
     CollectionUse exclusive_{};
     bool has_imported_ = false;
     bool has_begun_ = false;
+    std::uint64_t lease_us_ = catalogue_.in_use()->pace().lease_us;
     std::uint64_t erased_ = 0; // the last garbage number that this call has tried to erase
 };
 

@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/row_commit.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
+#include <kvilt/detail/collections/schema/upgrade_lease.hpp>
 #include <kvilt/detail/core/lean_vector.hpp>
 
 #include <algorithm>
@@ -102,23 +103,28 @@ KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, 
 KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<std::string_view>& fields,
                                    const RowWork& work) {
     const Catalogue& catalogue = table.catalogue();
-    const auto is_selected = [&](const CatalogueIndex& index) {
+    const auto is_named = [&](const CatalogueIndex& index) {
         const auto is_it = [&](const CatalogueIndex& own) { return own.number == index.number; };
         const auto members = typed::SchemaTree::parse(index.members);
-        if (!members || index.state == IndexState::building ||
-            std::any_of(table.indexes().begin(), table.indexes().end(), is_it))
-            return false;
+        if (!members || std::any_of(table.indexes().begin(), table.indexes().end(), is_it)) return false;
         const detail::LeanVector<typed::SchemaPart>& parts = members->root().type->parts;
         return std::equal(parts.begin(), parts.end(), fields.begin(), fields.end(),
                           [](const typed::SchemaPart& part, std::string_view field) {
                               return IndexedName(part.name).field == field;
                           });
     };
+    const auto is_selected = [&](const CatalogueIndex& index) {
+        return index.state != IndexState::building && is_named(index);
+    };
     for (;;) {
         KVILT_TRY_ASSIGN(current, table.writable());
         StoredEntry stored = current->stored();
         CatalogueEntry entry = stored.entry;
-        if (!entry.discard_indexes(is_selected)) return false;
+        const bool meets_upgrade = table.program().is_shared && !entry.upgrader.empty() &&
+                                   std::any_of(entry.indexes.begin(), entry.indexes.end(), is_named);
+        KVILT_TRY_ASSIGN(cancels, meets_upgrade ? has_lapsed(catalogue, entry) : Result<bool>(false));
+        if (cancels) entry.cancel_upgrade();
+        if (!entry.discard_indexes(is_selected) && !cancels) return false;
         const auto exclusive = catalogue.in_use()->add(entry.number, table.program().signature(), true);
         if (!exclusive) return failure(Errc::locked, "drop index", entry.name + ": " + exclusive.error().subject);
         if (!entry.upgrader.empty())

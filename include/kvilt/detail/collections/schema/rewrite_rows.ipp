@@ -11,108 +11,72 @@
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/collections/visit_keys.hpp>
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
 
 namespace kvilt::collections {
 
-// Steps 2 and 4 of an upgrade while others may write, as on etcd: see Upgrade. Each row is a conditional commit.
+// Step 4 of an upgrade while others may write: see Upgrade. A staged row is erased in the commit that moves it, so the
+// pass resumes by itself. Every write changes a row's tag, so a batch need not compare deadlines or staged rows.
 template <class Backend>
-class ConcurrentUpgrade {
+class ConcurrentMove {
 public:
-    ConcurrentUpgrade(const RowWork& work, const Definition& table)
-        : backend_(*work.backend), entries_of_(work.entries_of), table_(table), rows_(rows_of(table.entry)),
+    ConcurrentMove(const RowWork& work, const Definition& table)
+        : backend_(*work.backend), table_(table), rows_(rows_of(table.entry)),
           staging_(row_prefix(table.entry.staging)) {}
 
-    Result<void> build(const Declaration& program) {
-        for (const CatalogueIndex& own : program.indexes) {
-            indexes_.push_back(table_.entry.find_index(own));
-            prefixes_.push_back(entries_of_index(table_.entry, *indexes_.back()));
+    Result<void> run() {
+        for (std::string from;; from = staged_.back().key + '\0') {
+            KVILT_TRY_ASSIGN(chunk, scan_chunk(backend_, staging_, from));
+            if (chunk.empty()) break;
+            staged_ = std::move(chunk);
+            KVILT_TRY(move_chunk());
         }
-        return visit_keys(backend_, rows_, every_row, [&](const std::string& key) {
-            return until_committed([&] { return build_row(program, key); });
-        });
-    }
-
-    Result<void> move_staged() {
-        return visit_keys(backend_, staging_, every_row,
-                          [&](const std::string& key) { return until_committed([&] { return move_row(key); }); });
+        KVILT_TRY_ASSIGN(orphans, scan_chunk(backend_, staging_, {}, 1)); // their rows have been erased
+        if (orphans.empty()) return {};
+        KVILT_TRY(table_.catalogue->settle());
+        return erase_unused(backend_, prefix(staging_));
     }
 
 private:
-    using Entries = std::vector<std::vector<IndexEntry>>; // one list for each index
-
-    Result<Entries> entries_of(Bytes row, Bytes row_key) const {
-        Entries entries(prefixes_.size());
-        if (!entries.empty()) KVILT_TRY(entries_of_(row, row_key, prefixes_.data(), entries.data()));
-        return entries;
+    Result<void> move_chunk() {
+        std::vector<std::string> keys;
+        for (const ScannedRow& one : staged_) keys.push_back(rows_ + one.key);
+        const auto add = [&](Bytes key, const detail::StoredValue& row, Batch& batch) {
+            const ScannedRow& staged = staged_form(key);
+            batch.add({.key = staging_ + staged.key, .cell = {.kind = Kind::tombstone}});
+            const DeadlineStamp stamp(row.deadline);
+            if (table_.predates_migration(row.value))
+                batch.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = staged.stored.value}});
+            return Result<void>();
+        };
+        KVILT_TRY(change_rows(backend_, table_, keys, add,
+                              [&](const std::string& key) { return until_committed([&] { return move_row(key); }); }));
+        return {};
     }
 
-    Result<std::optional<std::string>> read(Bytes key) const {
-        std::optional<std::string> value;
-        KVILT_TRY(detail::view_value(backend_, key, {}, [&](Bytes bytes) { value = bytes; }));
-        return value;
-    }
-
-    Result<bool> build_row(const Declaration& program, const std::string& key) {
+    Result<bool> move_row(const std::string& key) {
+        const ScannedRow& staged = staged_form(key);
         RowCommit<Backend> commit(backend_, key, table_.fence);
         KVILT_TRY_ASSIGN(present, commit.read());
-        if (!present) return true;
         KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
-        const Bytes row_key = Bytes(key).substr(rows_.size());
-        auto migrated = migrate_row(backend_.identity(), table_, program, commit.stored(), nullptr);
-        if (!migrated) return failed_conversion(table_.entry, row_key, std::move(migrated).error());
-        std::string& row = *migrated;
-        KVILT_TRY_ASSIGN(after, entries_of(row, row_key));
-        Entries before(after.size());
-        const std::string staged_key = staging_ + std::string(row_key);
-        std::optional<std::string> staged;
-        if (table_.predates_migration(commit.stored())) {
-            // If an interrupted attempt has already staged this row, replace that version and its index entries. The
-            // migration function may have been fixed since then.
-            KVILT_TRY_ASSIGN(found, read(staged_key));
-            staged = std::move(found);
-            if (staged) {
-                KVILT_TRY_ASSIGN(earlier, table_.history->upgrade(*staged));
-                KVILT_TRY_ASSIGN(entries, entries_of(earlier, row_key));
-                before = std::move(entries);
-            }
-            commit.expect(staged_key, staged);
-            set_tag(row, table_.tag);
-            commit.put(staged_key, row);
-        }
-        EntryChanges<> changes;
-        for (std::size_t n = 0; n < after.size(); ++n)
-            if (indexes_[n]->state == IndexState::building) changes.add(*indexes_[n], before[n], after[n]);
-        for (auto& one : changes.list) {
-            // Rewrite even an unchanged entry, because a cancelled upgrade may have erased it.
-            if (one.before == one.after) one.before = {};
-            KVILT_TRY(commit.change_entry(table_.entry, *one.index, one.before, one.after));
-        }
+        commit.erase(staging_ + staged.key);
+        if (present && table_.predates_migration(commit.stored())) commit.put(key, staged.stored.value);
         return commit.commit({});
     }
 
-    Result<bool> move_row(const std::string& staged_key) {
-        const std::string key = rows_ + staged_key.substr(staging_.size());
-        RowCommit<Backend> commit(backend_, key, table_.fence);
-        KVILT_TRY_ASSIGN(present, commit.read());
-        KVILT_TRY_ASSIGN(staged, read(staged_key));
-        if (!staged) return true;
-        KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
-        commit.expect(staged_key, staged);
-        commit.erase(staged_key);
-        if (present && table_.predates_migration(commit.stored())) commit.put(key, *staged);
-        return commit.commit({});
+    const ScannedRow& staged_form(Bytes key) const {
+        return *std::lower_bound(staged_.begin(), staged_.end(), key.substr(rows_.size()),
+                                 [](const ScannedRow& row, Bytes wanted) { return row.key < wanted; });
     }
 
     Backend backend_;
-    RowWork::EntriesOf entries_of_;
     const Definition& table_;
     std::string rows_;
     std::string staging_;
-    std::vector<const CatalogueIndex*> indexes_{}; // in the program's order
-    std::vector<std::string> prefixes_{};
+    std::vector<ScannedRow> staged_{};
 };
 
 // Returns a copy of the entry with every superseded schema set to `state`.
@@ -199,7 +163,7 @@ Result<void> move_staged_rows(const RowWork& work, const Definition& table, bool
         if (moved || moved.error() != Errc::full) return moved;
         KVILT_TRY(table.catalogue->settle()); // a nearly full store may still have room to move one row at a time
     }
-    return ConcurrentUpgrade<Backend>(work, table).move_staged();
+    return ConcurrentMove<Backend>(work, table).run();
 }
 
 template <class Backend>

@@ -7,11 +7,12 @@
 namespace kvilt::collections {
 
 // Callers must check that the underlying backend supports the operations they use. A backend without fences ignores
-// them.
+// them. Only a remote store has read_many().
 class RowBackend : public detail::ErasedOperations {
 public:
     static constexpr Capabilities provides =
-        detail::row_work_capabilities | Capabilities{Capability::type_erased, Capability::deadlines};
+        detail::row_work_capabilities |
+        Capabilities{Capability::type_erased, Capability::deadlines, Capability::multi_get};
     using PutOptions = WriteOptions;
 
     using ErasedOperations::ErasedOperations;
@@ -48,6 +49,13 @@ public:
     }
 };
 
+// The operations that a RowBackend calls in a store with the backend B. A local store's read_many() is slow to compile.
+template <class B>
+struct RowOperations {
+    static constexpr Capabilities provides =
+        RowBackend::provides - Capabilities{Capability::multi_get}.when(!Provides<B, Capability::remote>);
+};
+
 // Returns the AnyBackend through which a RowBackend calls `backend`. This is a new adapter or, if `backend` is already
 // type-erased, a reference to its existing AnyBackend.
 template <class B>
@@ -55,7 +63,7 @@ decltype(auto) erase_type(B& backend) {
     if constexpr (Provides<B, Capability::type_erased>)
         return backend.any();
     else
-        return detail::BackendAdapter<detail::AnyBackend, B, RowBackend>(&backend);
+        return detail::BackendAdapter<detail::AnyBackend, B, RowOperations<B>>(&backend);
 }
 
 } // namespace kvilt::collections

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/collections/schema/open.ipp>
 #include <kvilt/detail/collections/schema/rewrite_rows.ipp>
+#include <kvilt/detail/collections/schema/shared_build.hpp>
 #include <kvilt/detail/collections/schema/upgrade.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 
@@ -25,10 +26,11 @@ inline std::unexpected<Error> unusable_draft(std::string_view name, const char* 
 // Invariants:
 //   1. Until step 3, no row changes, no schema is recorded and no collection is created. An error, or the next open(),
 //      cancels the upgrade and leaves no trace. Each collection can be cancelled without knowing about the others.
+//      A shared store instead keeps an interrupted upgrade for the next open() to continue: see UpgradeLease.
 //   2. Every put in steps 2 and 4 is fenced. If an entry has changed, the opener rereads it and starts over.
-//   3. In a local store, nobody else writes to the collection in step 2, and other threads that open it wait. On etcd,
-//      other processes with the same signature join the upgrade, writers maintain the `building` indexes, and their
-//      writes fail while there is an unpublished staging area.
+//   3. In a local store, nobody else writes to the collection in step 2, and other threads that open it wait. In a
+//      shared store, other processes with the same signature join the upgrade, writers maintain the `building`
+//      indexes, and their writes fail while there is an unpublished staging area.
 //   4. Index entries are computed from the staged row, so they agree with it even if the migration function is not
 //      deterministic.
 //   5. A replica receives both rows and index entries from its source, so it never starts, resumes or cancels an
@@ -57,6 +59,7 @@ public:
             cancel();
             detail::rethrow();
         }
+        if (!done && is_shared() && (done.error() == Errc::unavailable || done.error() == Errc::unknown)) return done;
         // If an entry has changed, ignore the error and start over. It may have been caused by another process's
         // cleanup rather than by the rows.
         return done || !cancel() ? Result<void>() : done;
@@ -71,6 +74,9 @@ private:
         std::shared_ptr<const Collection> draft{};
         Describe described_by = nullptr;
     };
+
+    // If so, there is only one member.
+    bool is_shared() const noexcept { return members_.front().opener.program_->is_shared; }
 
     Result<bool> prepare(Opener& one) {
         if (one.exists()) {
@@ -116,12 +122,29 @@ private:
             entry.upgrader = one.signature_;
             entry.staging = one.migrates_ ? derive_number(entry, "staging") : 0;
             one.add_missing_indexes(entry, one.target_);
-            KVILT_TRY_ASSIGN(replaced, catalogue_.replace(one.stored_, std::move(entry)));
+            KVILT_TRY_ASSIGN(replaced, is_shared() ? begin_with_lease(one, std::move(entry))
+                                                   : catalogue_.replace(one.stored_, std::move(entry)));
             if (!replaced) return false;
         }
         member.has_begun = one.has_begun_ = true;
         KVILT_TRY_ASSIGN(target, one.plan(one.stored_.entry));
         one.target_ = std::move(target);
+        return true;
+    }
+
+    // An upgrade that has been cancelled may simply be slow, so its next lease is twice as long.
+    Result<bool> begin_with_lease(Opener& one, CatalogueEntry entry) {
+        if (one.has_begun_) one.lease_us_ = std::min(2 * one.lease_us_, UpgradeLease::duration_us_max);
+        KVILT_TRY_ASSIGN(lease, UpgradeLease().renewed(catalogue_, one.lease_us_));
+        Catalogue::Replacement change{&one.stored_, std::move(entry)};
+        const auto commit = [&](Batch batch, const AllEqual& unchanged) {
+            batch.add({.key = UpgradeLease::key_of(change.next), .cell = {.value = lease.encode()}});
+            return backend_.commit(batch, unchanged, {});
+        };
+        KVILT_TRY_ASSIGN(replaced, catalogue_.replace_all({&change, 1}, commit));
+        if (!replaced) return false;
+        one.stored_.bytes = std::string(ValueBytes<CatalogueEntry>{change.next});
+        one.stored_.entry = std::move(change.next);
         return true;
     }
 
@@ -132,7 +155,9 @@ private:
             const auto working = Definition::of(catalogue_, one.stored_, one.history_, nullptr);
             working->entry = one.target_;
             if (program.is_shared) {
-                KVILT_TRY(ConcurrentUpgrade<Backend>(one.work_, *working).build(program));
+                const std::string lease_key = UpgradeLease::key_of(one.stored_.entry);
+                KVILT_TRY(
+                    SharedBuild<Backend>(catalogue_, one.work_, *working, program, lease_key, one.lease_us_).run());
             } else {
                 void* const transaction = transaction_ != nullptr ? transaction_->handle() : nullptr;
                 KVILT_TRY_ASSIGN(has_filled, BatchedUpgrade<Backend>(one.work_, *working)
@@ -152,7 +177,10 @@ private:
             if (member.opener.target_ != member.opener.stored_.entry)
                 changes.push_back({&member.opener.stored_, member.opener.target_});
         }
-        KVILT_TRY(catalogue_.replace_all(changes, [&](const Batch& entries, const AllEqual& unchanged) {
+        KVILT_TRY(catalogue_.replace_all(changes, [&](Batch entries, const AllEqual& unchanged) {
+            if (const Member& first = members_.front(); is_shared() && first.has_begun)
+                entries.add(
+                    {.key = UpgradeLease::key_of(first.opener.stored_.entry), .cell = {.kind = Kind::tombstone}});
             return transaction_ != nullptr ? transaction_->commit(entries, unchanged)
                                            : backend_.commit(entries, unchanged, {});
         }));

@@ -1,0 +1,28 @@
+// Waits for other clients of a shared store.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <ctime>
+#include <mutex> // provides the std::chrono clocks, and compiles faster than <chrono>
+
+namespace kvilt::collections {
+
+inline std::uint64_t monotonic_us() noexcept {
+    const auto now = std::chrono::steady_clock::now().time_since_epoch();
+    return static_cast<std::uint64_t>(std::chrono::duration_cast<std::chrono::microseconds>(now).count());
+}
+
+// Returns early if the thread handles a signal.
+inline void pause_for_us(std::uint64_t us) noexcept {
+    const std::timespec pause{static_cast<std::time_t>(us / 1'000'000), static_cast<long>(us % 1'000'000 * 1'000)};
+    ::nanosleep(&pause, nullptr);
+}
+
+// Exponential backoff with jitter, up to a quarter of a second, for a client that has lost `losses` races in a row.
+inline void back_off(std::size_t losses) noexcept {
+    const std::uint64_t jitter = monotonic_us() * 0x9e3779b97f4a7c15U >> 32;
+    pause_for_us(jitter % (std::uint64_t{4'000} << std::min<std::size_t>(losses, 6)));
+}
+
+} // namespace kvilt::collections
