@@ -1,9 +1,11 @@
 // Randomized upgrade scenarios, in which versions of one program open a table in any order, fail, crash and run side by
 // side. A model tracks every acknowledged field. After each step, no field may be lost and every index must match the
 // rows. In most local stories, the program also has two maps and opens everything with kvilt::upgrade().
-// See docs/design/testing.md.
+// In a shared store, upgraders also die and are succeeded, and their leases lapse. See docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/collections/schema/upgrade_lease.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/transaction.hpp>
@@ -84,9 +86,13 @@ struct Version4 { // migration 1 keeps the type and multiplies `cents`; migratio
     NewRole role = NewRole::guest;
 };
 
+// Lets a story act in the middle of an index build.
+inline std::function<void()> on_bracket{};
+
 // Two releases of the newest version disagree on a computed key.
 template <std::uint32_t version>
 std::int64_t bracket_of(const Version4& row) {
+    if (const std::function<void()> hook = on_bracket) hook();
     return row.cents / (100 * version);
 }
 template <std::uint32_t version>
@@ -221,6 +227,45 @@ AmountsModel amounts_in(const Map& map) {
     return all;
 }
 
+struct Interruption {};
+
+// The upgrade of the table "users" in a shared store, as the client `store` sees it.
+template <class S>
+struct SharedUpgrade {
+    using Lease = kvilt::collections::UpgradeLease;
+
+    // Returns a key that identifies the upgrade, or an empty string if there is none.
+    std::string key() const {
+        const auto entry = catalogue().find("users").value().entry;
+        return entry.upgrader.empty() ? "" : Lease::key_of(entry);
+    }
+    Lease lease() const { return key().empty() ? Lease() : Lease::decode(catalogue().read(key()).value()); }
+
+    // Rewrites the lease as if it had been renewed by a clock that is off by `skew_us`, for `duration_us`.
+    void shift_lease(std::int64_t skew_us, std::uint64_t duration_us) const {
+        if (key().empty()) return;
+        Lease shifted = lease();
+        shifted.renewed_us += static_cast<std::uint64_t>(skew_us);
+        shifted.duration_us = duration_us;
+        kvilt::detail::BackendAccess::backend(store)
+            .write(key(), kvilt::Bytes(shifted.encode()), kvilt::Always(), kvilt::WriteOptions())
+            .value();
+    }
+    void let_lapse() const { shift_lease(-3'600'000'000, 1'000); }
+
+    // Call this from a function that the upgrader runs. It leaves the store as a crash would, because the upgrader
+    // cannot cancel an upgrade whose entry has changed.
+    [[noreturn]] void kill_upgrader() const {
+        auto stored = catalogue().find("users").value();
+        catalogue().replace(stored, stored.entry).value();
+        throw Interruption();
+    }
+
+    kvilt::collections::Catalogue catalogue() const { return kvilt::collections::catalogue_of(store).value(); }
+
+    S& store;
+};
+
 // Mistakes of the library, most of them imitated by editing its catalogue. The stories must find each of them.
 enum class Bug {
     none,
@@ -238,12 +283,17 @@ struct Totals {
     std::size_t disturbed_migrations = 0;
     std::size_t crashes = 0;
     std::size_t joint_recoveries = 0;
+    std::size_t killed_upgraders = 0;
+    std::size_t resumptions = 0;
+    std::size_t bystanders = 0;
 
     std::string text() const {
         return std::to_string(opens) + " opens, " + std::to_string(writes) + " acknowledged writes, " +
                std::to_string(failed_upgrades) + " failed upgrades, " + std::to_string(disturbed_migrations) +
                " disturbed migrations, " + std::to_string(crashes) + " crashes, " + std::to_string(joint_recoveries) +
-               " starts after a failed or interrupted upgrade of several collections";
+               " starts after a failed or interrupted upgrade of several collections, " +
+               std::to_string(killed_upgraders) + " killed upgraders, " + std::to_string(resumptions) +
+               " resumed upgrades, " + std::to_string(bystanders) + " opens by older programs during an upgrade";
     }
 };
 
@@ -277,6 +327,7 @@ public:
         }
         // The newest version always gets through, once its unique index can hold.
         programs_ = {};
+        let_lapse(0);
         if (wrong_.empty()) open(0, 5, false);
         if (wrong_.empty() && !programs_[0]) fail("the newest version cannot open the table");
         if (wrong_.empty()) check(0);
@@ -284,7 +335,7 @@ public:
     }
 
 private:
-    struct Interruption {};
+    static constexpr bool is_shared = World::processes > 1;
     using Hook = std::function<Result<void>()>;
     struct Start {
         std::size_t slot;
@@ -298,11 +349,17 @@ private:
     }
     auto& store(std::size_t slot) { return world_.store(slot % World::processes); }
 
+    auto upgrade_seen_by(std::size_t slot) { return SharedUpgrade{store(slot)}; }
+    bool is_leased(std::size_t slot) { return is_shared && upgrade_seen_by(slot).lease().duration_us > 1'000; }
+    void let_lapse(std::size_t slot) {
+        if constexpr (is_shared) upgrade_seen_by(slot).let_lapse();
+    }
+
     static std::uint32_t migration_of(int version) { return version < 4 ? 0 : static_cast<std::uint32_t>(version - 3); }
 
     Result<Program> open_version(std::size_t slot, int version, bool is_troubled) {
         // Functions stay with their collection, but only an open() is disturbed.
-        const auto calls_left = std::make_shared<std::size_t>(is_troubled ? 1 + below(3) : 0);
+        const auto calls_left = std::make_shared<std::size_t>(is_troubled ? 1 + below(is_shared ? 5 : 3) : 0);
         const Hook trouble = [this, slot, calls_left] {
             return *calls_left != 0 && --*calls_left == 0 ? disturb(slot) : Result<void>();
         };
@@ -337,6 +394,13 @@ private:
                                                                                           no_title, with_title);
             }
         };
+        struct Unhook {
+            ~Unhook() { on_bracket = nullptr; }
+        } const unhook;
+        if (is_shared)
+            on_bracket = [trouble] {
+                if (!trouble()) throw Interruption();
+            };
         Result<Program> program = open_table();
         *calls_left = 0;
         return program;
@@ -402,13 +466,18 @@ private:
 
     // Runs in the middle of a migration.
     Result<void> disturb(std::size_t slot) {
-        const std::size_t choice = below(World::processes == 1 ? 2 : 4);
+        const std::size_t choice = below(is_shared ? 8 : 2);
         log_ += "(disturb " + std::to_string(choice) + ") ";
         ++totals_.disturbed_migrations;
         if (choice == 0) return kvilt::failure(Errc::invalid_argument, "migrate", "this row is refused");
         if (choice == 1) throw Interruption();
         const std::size_t other = 1 - slot;
-        if (choice == 2) open(other, static_cast<int>(below(6)), false); // cancels the upgrade, or completes it
+        if (choice >= 5) {
+            ++totals_.killed_upgraders;
+            upgrade_seen_by(other).kill_upgrader();
+        }
+        if (choice == 4) let_lapse(other); // the upgrader is only slow, but others may cancel its upgrade
+        if (below(3) != 0) open(other, static_cast<int>(below(6)), false);
         if (programs_[other]) write(other);
         return {};
     }
@@ -417,7 +486,7 @@ private:
         if (below(2) == 0) programs_ = {};
         const std::size_t released = std::min<std::size_t>(6, 3 + 5 * step_ / steps);
         const auto version = static_cast<int>(below(3) == 0 ? released - 1 : below(released));
-        const auto start = [&] { open(slot, version, version > 3 && below(2) == 0); };
+        const auto start = [&] { open(slot, version, version > 3 && (is_shared ? below(4) != 0 : below(2) == 0)); };
         bool has_failed = false;
         if (below(3) != 0) {
             start();
@@ -426,12 +495,23 @@ private:
             programs_ = {};
             has_failed = crash_during(start);
         }
+        if (has_failed && is_leased(slot)) return outlive_upgrader(slot, version);
         if (has_failed && below(2) == 0) recover(slot); // otherwise, any version may meet the leftovers
+    }
+
+    // The previous version runs as a periodic job, and then the upgrade is resumed, lapses, or is left as it is.
+    void outlive_upgrader(std::size_t slot, int version) {
+        if (below(4) != 0) open(1 - slot, previous_, false);
+        if (programs_[1 - slot]) write(1 - slot);
+        const std::size_t choice = below(4);
+        if (choice == 0) let_lapse(slot);
+        if (choice > 1) open(slot, version, version > 3 && below(2) == 0);
     }
 
     // The previous version must start, unless a newer one has published its upgrade. Then that one must.
     void recover(std::size_t slot) {
         programs_ = {};
+        let_lapse(slot);
         open(slot, is_outdated(previous_) ? 3 + static_cast<int>(migration_) : previous_, false);
         if (!programs_[slot]) fail("neither version starts");
         totals_.joint_recoveries += has_maps_;
@@ -456,9 +536,18 @@ private:
         programs_[slot].reset();
         log_ += "open" + std::to_string(version) + "@" + std::to_string(slot) + " ";
         Result<Program> program = kvilt::failure(Errc::invalid_argument, "migrate");
+        const std::string leased = is_leased(slot) ? upgrade_seen_by(slot).key() : "";
+        const bool has_progress = !leased.empty() && !upgrade_seen_by(slot).lease().position.empty();
         try {
             program = open_version(slot, version, is_troubled);
         } catch (const Interruption&) {
+        }
+        if (!leased.empty()) {
+            const bool has_ended = upgrade_seen_by(slot).key() != leased;
+            if (has_ended && version < 4) fail("an older program has discarded an upgrade that has a lease");
+            totals_.bystanders += program && !has_ended;
+            totals_.resumptions += program && has_ended && has_progress;
+            if (!program && program.error() == Errc::locked) return;
         }
         const std::uint32_t before = migration_;
         const bool was_wide = is_wide_;
@@ -534,6 +623,7 @@ private:
             return;
         }
         if (!*written) return model_.contains(id) ? fail("an update has missed its row") : void();
+        if (is_shared && kind == Write::erase && !model_.contains(id)) return; // no commit, so no check of the fence
         if (migration_of(program.version) != migration_) fail("a program has written that lacks a migration");
         ++totals_.writes;
         if (has_maps_) {
