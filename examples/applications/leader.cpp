@@ -10,7 +10,7 @@ using namespace std::chrono_literals;
 #if defined(ON_ETCD)
 #include <kvilt/etcd.hpp>
 
-using Store = kvilt::assemble<kvilt::remote::Etcd>;
+using Store = kvilt::remote::Etcd;
 Store open(const std::string& where) { return Store::open({.endpoints = {where}, .prefix = "reports/"}).value(); }
 
 #else

@@ -9,7 +9,7 @@
 #if defined(ON_ETCD)
 #include <kvilt/etcd.hpp>
 
-using Store = kvilt::assemble<kvilt::remote::Etcd>;
+using Store = kvilt::remote::Etcd;
 Store open(const std::string& where) { return Store::open({.endpoints = {where}, .prefix = "settings/"}).value(); }
 
 #elif defined(ON_THREE_DISKS)

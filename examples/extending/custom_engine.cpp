@@ -76,7 +76,7 @@ struct OurEngine {
 };
 
 int main() {
-    auto store = assemble<OurEngine>::open({.endpoints = {"10.0.0.1:1234"}}).value();
+    auto store = RemoteStore<OurEngine>::open({.endpoints = {"10.0.0.1:1234"}}).value();
     store.put("answer", 42).value();
     expect(store.get<int>("answer").value() == 42, "the store supports typed values");
 

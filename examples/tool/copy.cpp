@@ -191,10 +191,10 @@ Result<void> with_store(const std::string& text, Access access, Use use) {
         return use_and_close(std::move(store));
     };
 #ifdef KVILT_TOOL_WITH_ETCD
-    if (place.scheme == "etcd") return open(std::type_identity<kvilt::assemble<kvilt::remote::Etcd>>());
+    if (place.scheme == "etcd") return open(std::type_identity<kvilt::remote::Etcd>());
 #endif
 #ifdef KVILT_TOOL_WITH_REDIS
-    if (place.scheme == "redis") return open(std::type_identity<kvilt::assemble<kvilt::remote::Redis>>());
+    if (place.scheme == "redis") return open(std::type_identity<kvilt::remote::Redis>());
 #endif
     static_cast<void>(open);
     if (place.scheme == "etcd" || place.scheme == "redis")

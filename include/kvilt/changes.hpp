@@ -203,7 +203,7 @@ template <class S, class = typename detail::CanSubscribe<S>::Feed>
 /// Repeating the last commit does nothing. Only one thread at a time may apply commits to a replica.
 ///
 /// @retval Errc::gap The commit does not follow the replica's position, or something else has written to the replica.
-///     Such writes are not detected if `copy` is on etcd. Nothing is written.
+///     Such writes are not detected if `copy` is remote. Nothing is written.
 /// @retval Errc::exists The commit is the first of an initial copy or of its store, and the replica is not empty.
 /// @retval Errc::incompatible The commit has TTLs or range deletions, and the replica does not support them.
 /// @retval Errc::invalid_argument `position_key` is reserved for maps and tables, or the commit is too large.

@@ -10,10 +10,18 @@
 
 namespace kvilt::remote {
 
-/// Selects Redis as a remote engine. Redis keeps all data in memory, which suits sessions, caches and feeds.
+namespace redis {
+/// The remote::Engine of remote::Redis.
+struct Engine {
+    using Backend = redis::Backend;                           ///< The implementation that talks to the servers.
+    using Options = redis::Options;                           ///< The connection settings.
+    static constexpr std::string_view name = "remote::Redis"; ///< The engine's name in messages.
+};
+} // namespace redis
+
+/// A store on Redis. Redis keeps all data in memory, which suits sessions, caches and feeds.
 ///
-///     using Sessions = kvilt::assemble<kvilt::remote::Redis>;
-///     auto sessions = Sessions::open({.endpoints = {"10.0.0.1:6379"}, .prefix = "shop/"}).value();
+///     auto sessions = kvilt::remote::Redis::open({.endpoints = {"10.0.0.1:6379"}, .prefix = "shop/"}).value();
 ///
 /// Keys and values are stored unchanged apart from a key prefix, so other Redis clients can read them. Text in braces
 /// is a hash tag: "{ann}.cart" and "{ann}.orders" are placed in the same hash slot. Table rows with the same partition
@@ -24,14 +32,7 @@ namespace kvilt::remote {
 ///
 /// Ordered scans, snapshots and general batches are not available. TTLs have millisecond resolution. Requires Redis 6.2
 /// or later; see the Redis Cluster Specification at redis.io for the underlying guarantees.
-struct Redis {
-    /// The implementation that talks to the servers.
-    using Backend = redis::Backend;
-    /// The connection settings, such as the endpoints and the key prefix.
-    using Options = redis::Options;
-    /// The engine's name in messages.
-    static constexpr std::string_view name = "remote::Redis";
-};
+using Redis = RemoteStore<redis::Engine>;
 
 } // namespace kvilt::remote
 

@@ -287,7 +287,7 @@ inline void pause_after_conflict(std::size_t attempt) noexcept {
 /// other threads, so it cannot fail because of those writes or an expiring TTL. If `attempts_max` is 2 or 3, the
 /// last attempt blocks them instead. Reads and bulk loads are never blocked. Writers are blocked for at most 100 ms
 /// plus four times the longest earlier run of the function, so a function that waits for another writer causes a delay
-/// but not a deadlock. On etcd, every attempt is optimistic.
+/// but not a deadlock. On a remote store, every attempt is optimistic.
 ///
 /// **Calls that bypass the transaction.** Inside the function, the following fail with Errc::invalid_argument: reading
 /// or writing the store or one of its collections other than through `t`, opening a map or table, beginning or

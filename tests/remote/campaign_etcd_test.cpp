@@ -23,7 +23,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using OnEtcd = assemble<remote::Etcd>;
+using OnEtcd = remote::Etcd;
 using Accounts = Map<int, int, OnEtcd>;
 
 // Runs that use the same servers, one after the other. `Store` is OnEtcd, or has a planted bug.

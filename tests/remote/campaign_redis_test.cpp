@@ -16,7 +16,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using OnRedis = assemble<remote::Redis>;
+using OnRedis = remote::Redis;
 
 // Runs that use the same servers, one after the other. `Store` is OnRedis, or has a planted bug.
 template <class Store>

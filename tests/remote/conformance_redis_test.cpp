@@ -10,14 +10,14 @@ TEST_CASE("a store on a Redis Cluster passes the conformance suite") {
     if (!RedisServers::installed()) return;
     const RedisServers servers;
     int number = 0;
-    using Store = assemble<remote::Redis>;
+    using Store = remote::Redis;
     const auto open = [&] {
         return Store::open({.endpoints = servers.endpoints(),
                             .prefix = std::to_string(++number) + "/",
                             .call_time_max = patience})
             .value();
     };
-    test_all(Suite<OfStore<Store>>("`RemoteStore`: Redis", open,
+    test_all(Suite<OfStore<Store>>("`remote::Redis`", open,
                                    {{Operation::scan, hashed_servers},
                                     {Operation::snapshot, hashed_servers},
                                     {Operation::apply, hashed_servers},
@@ -25,3 +25,5 @@ TEST_CASE("a store on a Redis Cluster passes the conformance suite") {
                                     {Operation::sync, volatile_servers},
                                     {Operation::transact, hashed_servers}}));
 }
+
+static_assert(std::same_as<assemble<remote::Redis>, remote::Redis>); // the spelling of kvilt 0.17

@@ -226,7 +226,8 @@ concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> a
     };
 };
 
-// The `Transaction` type of engines, routers and etcd. Each of those stores includes the definition in its own header.
+// The `Transaction` type of engines, routers and drivers. Each of those stores includes the definition in its own
+// header.
 namespace detail {
 template <class Store>
 class TransactionBackend;

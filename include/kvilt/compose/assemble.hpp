@@ -80,7 +80,7 @@ namespace kvilt {
 
 /// The Store composed of `Policies`, which can be listed in any order. Omitted slots get Store's defaults.
 ///
-/// To get a remote store, pass a single remote engine instead: `assemble<remote::Etcd>`.
+/// A remote store, such as remote::Etcd, has no policies. Given one, this names that same type.
 template <class... Policies>
 using assemble = typename compose::Assembled<Policies...>::type;
 

@@ -39,7 +39,8 @@ enum class Errc : std::uint8_t {
     siblings,
     /// Too few replicas, or no server, could be reached. A write that fails this way had no effect.
     unavailable,
-    /// A write timed out or lost its connection. It may have been applied, or may still be applied later.
+    /// A write timed out or lost its connection. It may have been applied, or may still be applied later, even after
+    /// a read has missed it. docs/reference/errors.md shows how to retry safely.
     unknown,
     /// A write was based on an outdated version or schema, or transact() ran out of attempts.
     conflict,

@@ -1,5 +1,5 @@
-// The contract for remote engines, such as etcd and Redis.
-// See docs/guides/etcd_and_redis.md.
+// The contract for remote engines, such as the client of Redis.
+// See docs/guides/drivers.md.
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
@@ -12,8 +12,9 @@
 
 namespace kvilt::remote {
 
-/// A storage system that runs on other machines, such as remote::Etcd. It replaces all six policies, so it is the only
-/// argument to kvilt::assemble.
+/// The client of a storage system that runs on other machines. `RemoteStore<E>` is the store for the engine `E`.
+///
+/// If the system has ordered keys, snapshots and conditional commits, a remote::Driver is much less work.
 ///
 /// An engine defines a `name`, a default-constructible `Options` type, and a client class `Backend` that satisfies
 /// kvilt::Backend and is safe to call from any thread. `Backend::open(options)` connects to the servers, and `close()`

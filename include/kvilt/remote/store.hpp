@@ -1,4 +1,4 @@
-// A store backed by remote servers. Include <kvilt/etcd.hpp> or <kvilt/redis.hpp> to use it.
+// A store backed by remote servers. Include <kvilt/postgres.hpp>, <kvilt/etcd.hpp> or <kvilt/redis.hpp> to use it.
 // See docs/guides/etcd_and_redis.md.
 #pragma once
 
@@ -15,12 +15,14 @@
 #include <kvilt/remote/concept.hpp>
 #include <kvilt/remote/options.hpp>
 
+#include <concepts>
 #include <memory>
+#include <type_traits>
 #include <utility>
 
 namespace kvilt {
 
-/// A store backed by an external system such as etcd or Redis. For example, `assemble<remote::Etcd>` uses etcd.
+/// A store backed by an external system. remote::Postgres, remote::Etcd and remote::Redis are instances of it.
 ///
 /// It has the same interface as kvilt::Store, including typed keys and values, maps and tables, as far as the engine
 /// supports each operation.
@@ -33,13 +35,14 @@ namespace kvilt {
 ///
 /// **Errors.** In addition to its own errors, any operation can fail with `Errc::unavailable`, which means that no
 /// server could be reached in time and nothing was written. A write can also fail with `Errc::unknown`, which means
-/// that it may have been applied, or may still be applied later.
+/// that it may have been applied, or may still be applied later. A read cannot rule out the latter: see
+/// docs/reference/errors.md for how to retry safely.
 template <remote::Engine E>
 class RemoteStore : public Reads<RemoteStore<E>>, public Writes<RemoteStore<E>>, public Maintenance<RemoteStore<E>> {
     using Backend = typename E::Backend;
 
 public:
-    using Engine = E;                                ///< The remote system, such as remote::Etcd.
+    using Engine = E;                                ///< The client of the remote system.
     using Options = typename E::Options;             ///< The connection options for open().
     using PutOptions = typename Backend::PutOptions; ///< The options of `put()`.
     using EraseOptions = WriteOptions;               ///< The options of `erase()`.
@@ -56,17 +59,30 @@ public:
     /// @retval Errc::invalid_option An option is invalid, a TLS file cannot be read, or the endpoints belong to
     ///   different clusters.
     /// @retval Errc::unavailable No server could be reached in time.
-    /// @retval Errc::incompatible The store has a key layout that is unknown or must be set in `key_layout`, or a
-    ///   Redis server evicts keys and `allow_eviction` is not set.
-    /// @retval Errc::io The servers rejected the connection. `os_code` is `EACCES` if they rejected the credentials,
-    ///   and `ENOTSUP` if a forked child process tried to use etcd.
+    /// @retval Errc::incompatible The store has a key layout that is unknown or must be set in `key_layout`, a Redis
+    ///   server evicts keys and `allow_eviction` is not set, or a PostgreSQL server or table is not supported.
+    /// @retval Errc::read_only Only PostgreSQL standbys could be reached.
+    /// @retval Errc::not_found The PostgreSQL database does not exist.
+    /// @retval Errc::io The servers rejected the connection. `os_code` is `EACCES` if they rejected the credentials or
+    ///   the user lacks a permission, and `ENOTSUP` if a forked child process tried to use etcd.
     [[nodiscard]] static Result<RemoteStore> open(const Options& options = {}) {
         KVILT_TRY_ASSIGN(backend, Backend::open(options));
         return RemoteStore(Owner(std::move(backend)));
     }
 
-    /// Returns this client's request, retry and error counts and its total wait time, as a remote::etcd::Stats or
-    /// remote::redis::Stats. All counters are zero once the store has been closed.
+    /// Connects with default options to the servers in a URI. Available if `Options` has a `uri`, as for PostgreSQL.
+    template <std::convertible_to<Bytes> Uri>
+        requires requires(Options options) { options.uri; }
+    [[nodiscard]] static Result<RemoteStore> open(const Uri& uri) {
+        Options options;
+        if constexpr (std::is_pointer_v<Uri>) // such as the result of getenv()
+            if (uri == nullptr) return failure(Errc::invalid_option, "open store", "the URI is a null pointer");
+        options.uri = Bytes(uri);
+        return open(options);
+    }
+
+    /// Returns this client's request, retry and error counts and its total wait time, as a remote::postgres::Stats,
+    /// remote::etcd::Stats or remote::redis::Stats. All counters are zero once the store has been closed.
     [[nodiscard]] auto stats() const { return backend_.is_open() ? backend_->stats() : decltype(backend_->stats())(); }
 
 private:
@@ -88,6 +104,10 @@ private:
 namespace compose {
 template <remote::Engine E>
 struct Assembled<E> {
+    using type = RemoteStore<E>;
+};
+template <class E>
+struct Assembled<RemoteStore<E>> {
     using type = RemoteStore<E>;
 };
 } // namespace compose

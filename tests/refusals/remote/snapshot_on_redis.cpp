@@ -3,6 +3,6 @@
 
 using namespace kvilt;
 
-using Sessions = assemble<remote::Redis>;
+using Sessions = remote::Redis;
 
 auto refused(Sessions& sessions) { return sessions.snapshot(); }

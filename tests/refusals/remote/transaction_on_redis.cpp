@@ -4,7 +4,7 @@
 
 using namespace kvilt;
 
-using Sessions = assemble<remote::Redis>;
+using Sessions = remote::Redis;
 
 auto refused(Sessions& sessions) {
     return transact(sessions, [](auto& t) { t.put("a", "b"); });

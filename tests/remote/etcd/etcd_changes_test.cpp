@@ -14,7 +14,7 @@ using namespace kvilt;
 TEST_CASE("a change feed subscriber on etcd") {
     if (!EtcdServers::installed()) return;
     using namespace std::chrono_literals;
-    using Config = assemble<remote::Etcd>;
+    using Config = remote::Etcd;
     EtcdServers servers({.members = 1});
     const auto open = [&](std::string prefix) {
         return Config::open({.endpoints = servers.endpoints(), .prefix = std::move(prefix), .call_time_max = patience})

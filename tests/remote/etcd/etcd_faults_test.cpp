@@ -11,7 +11,7 @@
 
 using namespace kvilt;
 using namespace std::chrono_literals;
-using Config = assemble<remote::Etcd>;
+using Config = remote::Etcd;
 
 TEST_CASE("a store on a three-member etcd cluster") {
     if (!EtcdServers::installed()) return;

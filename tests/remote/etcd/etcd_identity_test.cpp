@@ -15,14 +15,15 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Config = assemble<remote::Etcd>;
+using Config = remote::Etcd;
+using Feed = remote::Subscription<remote::etcd::Driver>;
 
 Config::Options options_for(std::vector<std::string> endpoints, std::string prefix = "app/") {
     return {.endpoints = std::move(endpoints), .prefix = std::move(prefix), .call_time_max = patience};
 }
 
 // Returns the error that ends a feed, or nothing if it delivers a commit.
-std::optional<Errc> fate_of(remote::etcd::ChangeFeed& feed) {
+std::optional<Errc> fate_of(Feed& feed) {
     const auto next = feed.next(patience);
     return next.has_value() ? std::nullopt : std::optional(next.error().code);
 }
@@ -35,7 +36,7 @@ TEST_CASE("after a restore with the same cluster ID only subscribers that saw lo
     // Each store loses other writes. The restored cluster then reaches the same revisions with the same last writes.
     const char* const prefixes[] = {"value/", "erase/", "quiet/", "kept/"};
     std::vector<Config> stores;
-    std::vector<remote::etcd::ChangeFeed> feeds;
+    std::vector<Feed> feeds;
     for (const char* prefix : prefixes) {
         Config& store = stores.emplace_back(Config::open(options_for(servers.endpoints(), prefix)).value());
         for (const char* key : {"a", "b"}) store.put(key, "0").value();

@@ -18,7 +18,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Remote = assemble<remote::Etcd>;
+using Remote = remote::Etcd;
 using Local = assemble<memtable::Art<threads::Many>, log::WithHistory<log::Mapped>, conflict::Expiring>;
 
 // Also has the rows of the map.

@@ -12,7 +12,7 @@ TEST_CASE("work on many rows takes few requests to etcd") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});
     const auto open = [&](const std::string& name) {
-        return assemble<remote::Etcd>::open(
+        return remote::Etcd::open(
                    {.endpoints = servers.endpoints(), .prefix = name + "/", .call_time_max = std::chrono::seconds(60)})
             .value();
     };

@@ -18,7 +18,7 @@ using namespace kvilt;
 
 namespace {
 
-using Config = assemble<remote::Etcd>;
+using Config = remote::Etcd;
 
 struct Order {
     int id = 0;
@@ -159,7 +159,9 @@ TEST_CASE("a store on etcd") {
             Config::open(
                 {.endpoints = servers.endpoints(), .prefix = "leased/", .call_time_max = patience, .clock = &clock})
                 .value();
-        leased.put("a", "1", {.expires_in = 2h}).value(); // the first request expects no lease
+        Batch batch;
+        batch.in(leased).put("a", "1", {.expires_in = 1h}).value();
+        batch.in(leased).put("b", "2", {.expires_in = 2h}).value(); // reads the clock while the first lease exists
         char lease[20];
         const auto number = remote::etcd::lease_of(to_us(clock.wall_time()) + 3'600'000'000);
         *std::to_chars(lease, std::end(lease), number, 16).ptr = '\0';
@@ -168,9 +170,9 @@ TEST_CASE("a store on etcd") {
             if (++calls == 4) servers.etcdctl({"lease", "revoke", lease}); // the first three come before it exists
             REQUIRE(calls < 100);
         };
-        CHECK(leased.compare_and_set("a", "1", "2", {.expires_in = 1h}).value());
-        CHECK(calls > 4);
-        CHECK(leased.get("a").value() == "2");
+        leased.apply(batch).value();
+        CHECK(calls > 5);
+        CHECK(leased.get("a").value() == "1");
     }
 
     SUBCASE("erases a key range without touching map rows or other stores") {

@@ -16,7 +16,7 @@ using namespace kvilt;
 
 TEST_CASE("a transaction on etcd") {
     if (!EtcdServers::installed()) return;
-    using Config = assemble<remote::Etcd>;
+    using Config = remote::Etcd;
     EtcdServers servers({.members = 1});
     ManualClock clock;
     Config bank =
@@ -126,6 +126,6 @@ TEST_CASE("a transaction on etcd") {
 TEST_CASE("concurrent transactions on etcd are serializable") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1});
-    auto store = assemble<remote::Etcd>::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
+    auto store = remote::Etcd::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
     CHECK(transactions::play(std::move(store), transactions::run_count(5)) == "");
 }

@@ -12,7 +12,7 @@ namespace {
 
 auto clients_of(const EtcdServers& servers) {
     return [&servers](const std::string& name) {
-        return assemble<remote::Etcd>::open(
+        return remote::Etcd::open(
                    {.endpoints = servers.endpoints(), .prefix = name + "/", .call_time_max = std::chrono::seconds(60)})
             .value();
     };

@@ -14,7 +14,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Sessions = assemble<remote::Redis>;
+using Sessions = remote::Redis;
 
 // For calls that have little time, because they are to fail.
 Sessions open_hurried(const remote::Redis::Options& options) {

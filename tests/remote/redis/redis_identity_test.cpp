@@ -14,7 +14,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Sessions = assemble<remote::Redis>;
+using Sessions = remote::Redis;
 using remote::redis::IdentityCheck;
 
 Sessions open_hurried(std::vector<std::string> endpoints, IdentityCheck check = IdentityCheck::standard) {

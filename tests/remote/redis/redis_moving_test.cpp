@@ -19,7 +19,7 @@ using namespace std::chrono_literals;
 namespace {
 
 using Local = assemble<memtable::Art<threads::Many>, log::WithHistory<log::Mapped>, table::Lsm<>, conflict::Expiring>;
-using Remote = assemble<remote::Redis>;
+using Remote = remote::Redis;
 
 // Two threads, each with keys of its own.
 template <class S>

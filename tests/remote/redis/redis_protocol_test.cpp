@@ -99,7 +99,7 @@ TEST_CASE("a write that is on the primary's disk but on no replica is not acknow
     PretendedServer server([](const std::string& command) {
         return command == "WAITAOF" ? "*2\r\n:1\r\n:0\r\n" : command == "WAIT" ? ":0\r\n" : "+OK\r\n";
     });
-    auto store = assemble<remote::Redis>::open({.endpoints = {server.endpoint}, .replicas_min = 1}).value();
+    auto store = remote::Redis::open({.endpoints = {server.endpoint}, .replicas_min = 1}).value();
     const auto written = store.put("a", "1", {.sync = true});
     REQUIRE(!written);
     CHECK(written.error() == Errc::unknown);
@@ -109,9 +109,8 @@ TEST_CASE("a write has an unknown outcome when its confirmation is lost or malfo
     for (const std::string confirmation : {"", "+1\r\n"}) {
         PretendedServer server(
             [&](const std::string& command) { return command == "WAIT" ? confirmation : "+OK\r\n"; });
-        auto store = assemble<remote::Redis>::open(
-                         {.endpoints = {server.endpoint}, .call_time_max = patience, .replicas_min = 1})
-                         .value();
+        auto store =
+            remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = patience, .replicas_min = 1}).value();
         const Error error = store.put("a", "1").error();
         CHECK(error == Errc::unknown);
         CHECK(error.subject.contains("the connection was lost") == confirmation.empty());
@@ -124,8 +123,7 @@ TEST_CASE("a copy waits for replicas to acknowledge its puts and erases") {
         return command == "SET" ? "+OK\r\n" : command == "WAIT" && !replicated ? ":0\r\n" : ":1\r\n";
     });
     auto store =
-        assemble<remote::Redis>::open({.endpoints = {server.endpoint}, .call_time_max = patience, .replicas_min = 1})
-            .value();
+        remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = patience, .replicas_min = 1}).value();
     auto& node = kvilt::detail::BackendAccess::backend(store);
     Batch writes[2];
     writes[0].put("a", "1");
@@ -145,8 +143,8 @@ TEST_CASE("a store opens only if it knows its key layout") {
             const std::size_t n = gets++;
             return n < layouts.size() ? layouts[n] : "$-1\r\n";
         });
-        const auto store = assemble<remote::Redis>::open(
-            {.endpoints = {server.endpoint}, .prefix = prefix, .call_time_max = patience});
+        const auto store =
+            remote::Redis::open({.endpoints = {server.endpoint}, .prefix = prefix, .call_time_max = patience});
         return store ? Result<void>() : std::unexpected(store.error());
     };
     const std::string no_keys = "*2\r\n$1\r\n0\r\n*0\r\n";
@@ -170,11 +168,11 @@ TEST_CASE("a failure to connect to Redis is reported as unavailable and names it
     const auto fails_with = [](remote::Redis::Options options, const std::string& cause) {
         options.call_time_max = 100ms;
         return wait_until([&] { // on a busy machine, the time may run out at an earlier step
-            const Error error = assemble<remote::Redis>::open(options).error();
+            const Error error = remote::Redis::open(options).error();
             return error == Errc::unavailable && error.message().contains(cause);
         });
     };
-    CHECK(assemble<remote::Redis>::open({.endpoints = {}}).error() == Errc::invalid_option);
+    CHECK(remote::Redis::open({.endpoints = {}}).error() == Errc::invalid_option);
     CHECK(fails_with({.endpoints = {"no..host:1"}}, "no..host:1: "));
     CHECK(fails_with({.endpoints = {server.endpoint}, .credentials = {.password = "hush"}}, server.endpoint));
     const remote::Redis::Options encrypted{.endpoints = {server.endpoint}, .tls = {.enabled = true}};
@@ -191,8 +189,7 @@ TEST_CASE("a write that Redis cannot accept is rejected before it is sent") {
         return "+OK\r\n";
     });
     auto store =
-        assemble<remote::Redis>::open({.endpoints = {server.endpoint}, .call_time_max = patience, .value_bytes_max = 3})
-            .value();
+        remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = patience, .value_bytes_max = 3}).value();
     CHECK(store.put("a", "1234").error().subject == "the value has 4 bytes; the limit is 3");
     CHECK(store.put("a", "1", {.sync = true}).error() == Errc::invalid_argument);
     CHECK(writes == 0);
@@ -215,7 +212,7 @@ TEST_CASE("a copy does not drop a TTL because the server was not ready to report
         if (command == "GET") return "$1\r\n1\r\n";
         return ready.exchange(true) ? ":60000\r\n" : "-LOADING the dataset\r\n";
     });
-    auto store = assemble<remote::Redis>::open({.endpoints = {server.endpoint}}).value();
+    auto store = remote::Redis::open({.endpoints = {server.endpoint}}).value();
     const Bytes keys[] = {"a"};
     Deadline deadline = no_deadline;
     const auto use = [&](std::size_t, const Record& record) { deadline = DeadlineStamp::read(record.cell); };
@@ -230,7 +227,7 @@ TEST_CASE("a reply of the wrong type is an error for every command and an unknow
         const std::lock_guard lock(mutex);
         return next;
     });
-    auto store = assemble<remote::Redis>::open({.endpoints = {server.endpoint}, .call_time_max = 120s}).value();
+    auto store = remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = 120s}).value();
     auto& node = kvilt::detail::BackendAccess::backend(store);
     remote::TaggedBatch batch("tag");
     batch.put("a", "1");
@@ -282,8 +279,8 @@ TEST_CASE("an endless reply does not block a call forever") {
         server.trickles = true;
         return "$100000000\r\n";
     });
-    auto store = until_answered(
-        [&] { return assemble<remote::Redis>::open({.endpoints = {server.endpoint}, .call_time_max = 300ms}); });
+    auto store =
+        until_answered([&] { return remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = 300ms}); });
     CHECK(store.put("a", "1").error() == Errc::unknown);
     CHECK(store.get("a").error() == Errc::unavailable);
 }

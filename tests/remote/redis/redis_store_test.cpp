@@ -14,7 +14,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using Sessions = assemble<remote::Redis>;
+using Sessions = remote::Redis;
 
 struct Order {
     std::string user{};

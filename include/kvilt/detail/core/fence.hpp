@@ -13,8 +13,8 @@
 namespace kvilt::detail {
 
 // One version of a collection's catalogue entry. A backend commits a fenced write only while that version is current. A
-// local engine calls check() under its writer lock, which costs two atomic loads and no lookup. A shared backend (etcd)
-// adds `key == value` to its transaction's comparisons, and sets `broken` if that fails. Thread-safe.
+// local engine calls check() under its writer lock, which costs two atomic loads and no lookup. A remote backend
+// adds `key == value` to the guards of its commit, and sets `broken` if that fails. Thread-safe.
 struct Fence {
     std::string key{};
     std::optional<std::string> value{}; // empty if the key must be absent

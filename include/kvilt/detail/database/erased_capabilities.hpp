@@ -96,8 +96,8 @@ struct HidesNothing {
                   "kvilt: a store with TTLs needs a BasicDatabase with Capability::expires, so that its maps preserve "
                   "and clear TTLs correctly.");
     static_assert(!hidden.has(Capability::fences) || !Real::provides.has(Capability::remote),
-                  "kvilt: etcd needs a BasicDatabase with Capability::fences or Capability::transactions, so that its "
-                  "maps notice schema changes made by other processes.");
+                  "kvilt: a remote store needs a BasicDatabase with Capability::fences or Capability::transactions, so "
+                  "that its maps notice schema changes made by other processes.");
 };
 
 } // namespace kvilt::detail

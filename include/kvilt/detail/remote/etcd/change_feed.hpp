@@ -1,4 +1,4 @@
-// The change feed for a store on etcd: the counterpart of <kvilt/changes.hpp>, built on a watch stream.
+// The change feed of etcd's driver, built on a watch stream.
 //
 // A cluster that is restored from a backup may keep its ID while reusing revisions for different changes. A position
 // therefore includes a digest: the sum of the hashes of all the store's entries at that revision.
@@ -12,12 +12,11 @@
 // docs/decisions/0057-clients-verify-their-servers.md
 #pragma once
 
-#include <kvilt/core/commit.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/env/lifetime.hpp>
-#include <kvilt/detail/remote/etcd/backend.hpp>
+#include <kvilt/detail/remote/etcd/key_space.hpp>
+#include <kvilt/remote/driver.hpp>
 
 #include <deque>
 #include <memory>
@@ -35,57 +34,39 @@ struct Position {
     std::optional<std::uint64_t> digest{}; // absent if not yet computed, or from kvilt 0.6.0
 };
 
-// Returned by subscribe(). Movable; not thread-safe. After the store is closed or destroyed, next() fails with
-// Errc::closed, but position() still works.
+// See remote::HasFeed.
 class ChangeFeed {
 public:
     // Opens a feed that delivers the commits after `seen`.
-    static Result<ChangeFeed> open(kvilt::detail::BackendRef<Backend> backend, const Position& seen,
-                                   std::vector<std::string> entries = {}) {
-        KVILT_TRY(backend.check());
-        ChangeFeed feed(std::move(backend), seen);
+    static Result<ChangeFeed> open(const PrefixedKeys& keys, const Position& seen) {
+        ChangeFeed feed(keys, seen);
         KVILT_TRY(feed.open_stream());
         feed.shown_ = feed.seen_; // open_stream() has added the digest to seen_
-        feed.link_ = {.follows = {encode(seen), feed.position()}, .entries = std::move(entries)};
-        if (feed.seen_.digest == std::uint64_t{0}) feed.link_.follows.emplace_back();
         return feed;
     }
 
-    // Returns the next commit, or an empty optional if the feed has delivered every commit made before this call. If
-    // other programs have written to the cluster, proving that takes two small writes (see catch_up()). After a lost
-    // connection, the feed reads the whole store once, as subscribe() does.
-    //
-    // Fails with Errc::gap if etcd has compacted the next changes, or was restored from a backup or replaced.
-    [[nodiscard]] Answer<std::optional<Commit>> next() {
-        KVILT_TRY(check_usable());
-        if (ready_.empty()) KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
-        if (ready_.empty()) KVILT_TRY(catch_up());
-        return take();
-    }
-
-    // Like next(), but blocks for up to `wait_at_most` until a commit arrives.
-    [[nodiscard]] Answer<std::optional<Commit>> next(Saturated<std::chrono::microseconds> wait_at_most) {
-        KVILT_TRY(check_usable());
-        if (wait_at_most.count() <= 0) return next();
+    // If other programs have written to the cluster, proving that no commit is left takes two small writes (see
+    // catch_up()). After a lost connection, the feed reads the whole store once, as open() does.
+    Result<std::optional<FeedCommit>> next(Duration wait_at_most) {
+        if (wait_at_most.count() <= 0) {
+            if (ready_.empty()) KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
+            if (ready_.empty()) KVILT_TRY(catch_up());
+            return take();
+        }
         const gpr_timespec wait = gpr_time_from_micros(wait_at_most.count(), GPR_TIMESPAN);
         const gpr_timespec end = gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), wait);
         while (ready_.empty() && gpr_time_cmp(gpr_now(GPR_CLOCK_MONOTONIC), end) < 0) KVILT_TRY(receive(end));
         return take();
     }
 
-    // Returns the position just after the last commit that next() returned. Any subscriber of this store can pass it to
-    // subscribe() to resume from there.
-    [[nodiscard]] std::string position() const { return ready_.empty() ? encode(seen_) : encode(shown_); }
+    std::string position() const { return ready_.empty() ? encode(seen_) : encode(shown_); }
 
-    // Returns a position after every write that preceded this call, for use with has_reached(). Costs one request.
-    [[nodiscard]] Result<std::string> current_end() const {
-        KVILT_TRY(check_usable());
+    Result<std::string> current_end() const {
         KVILT_TRY_ASSIGN(present, current_position(*keys_));
         return encode(present);
     }
 
-    // Whether next() has returned every commit before the position `end`.
-    [[nodiscard]] bool has_reached(Bytes end) const {
+    bool has_reached(Bytes end) const {
         const Result<Position> here = decode(position());
         const Result<Position> there = decode(end);
         return here && there && here->revision >= there->revision;
@@ -115,46 +96,38 @@ public:
         return Position{present.cluster, present.revision};
     }
 
-    // Returns the store's digest at `revision`. Calls visit(Scan&), which returns a Result<void>, for each entry,
-    // including those that have expired but have not yet been erased.
-    template <class Visitor>
-    static Result<std::uint64_t> read_content(const PrefixedKeys& keys, Revision revision, Visitor visit) {
-        std::uint64_t digest = 0;
-        Scan rows(keys, all(), ReadPoint{.revision = revision, .now = 0}, KeySpace::all);
-        while (rows.next()) {
-            if (rows.key().starts_with(marker_prefix)) continue;
-            digest += hash_of(rows.stored());
-            KVILT_TRY(visit(rows));
-        }
-        KVILT_TRY(rows.status());
-        return digest;
-    }
-
 private:
     static constexpr char version_without_digest = 1;
     static constexpr char version_with_digest = 2;
 
-    ChangeFeed(kvilt::detail::BackendRef<Backend> backend, const Position& seen)
-        : backend_(std::move(backend)), keys_(&backend_->keys()), seen_(seen), shown_(seen) {
+    ChangeFeed(const PrefixedKeys& keys, const Position& seen) : keys_(&keys), seen_(seen), shown_(seen) {
         marker_ = marker_prefix;
         coding::append(marker_, keys_->now());
-    }
-
-    Result<void> check_usable() const {
-        KVILT_TRY(backend_.check());
-        return keys_->client().check_not_forked();
     }
 
     static std::uint64_t hash_of(const KeyValue& one) noexcept {
         return checksum64(one.value, checksum64(one.key, static_cast<std::uint64_t>(one.changed_at)));
     }
 
-    std::optional<Commit> take() {
+    // Returns the store's digest at our revision. It includes entries that have expired but have not yet been erased.
+    Result<std::uint64_t> read_digest() const {
+        std::uint64_t digest = 0;
+        Result<bool> is_shown = true;
+        const auto add = [&](const KeyValue& one) {
+            is_shown = keys_->shows(one);
+            if (is_shown == true) digest += hash_of(one);
+            return is_shown ? Visit::more : Visit::stop;
+        };
+        KVILT_TRY(keys_->for_each(stored_range(keys_->prefix(), {}), {.limit = 64, .revision = seen_.revision}, add));
+        KVILT_TRY(is_shown);
+        return digest;
+    }
+
+    std::optional<FeedCommit> take() {
         if (ready_.empty()) return std::nullopt;
-        ready_.front().set_link(std::exchange(link_, {.follows = {ready_.front().position()}}));
-        Commit next = std::move(ready_.front());
+        FeedCommit next = std::move(ready_.front());
         ready_.pop_front();
-        shown_ = decode(next.position()).value();
+        shown_ = decode(next.position).value();
         return next;
     }
 
@@ -172,7 +145,7 @@ private:
         if (present.cluster != seen_.cluster || present.revision < seen_.revision)
             return gap("the position belongs to another cluster, or to a newer state of this one: call "
                        "copy_and_subscribe()");
-        const auto digest = read_content(*keys_, seen_.revision, [](Scan&) { return Result<void>(); });
+        const auto digest = read_digest();
         if (!digest) return digest.error() == Errc::gap ? compacted() : std::unexpected(digest.error());
         if (seen_.digest.value_or(*digest) != *digest)
             return gap("the store's contents differ at this position, so either etcd was restored from a backup or the "
@@ -188,8 +161,8 @@ private:
 
     // Receives changes, waiting until `until` for the first commit and then taking only those already buffered.
     Result<void> receive(gpr_timespec until) {
-        if (!stream_.is_open()) KVILT_TRY(open_stream());
-        while (auto message = (*stream_)->next(until)) {
+        if (stream_ == nullptr) KVILT_TRY(open_stream());
+        while (auto message = stream_->next(until)) {
             const Result<Header> header = parse(message->bytes(), read_reply_header);
             if (!header || !keys_->client().is_own(*header)) return end_stream();
             KVILT_TRY_ASSIGN(reply, read(message->bytes()));
@@ -202,7 +175,7 @@ private:
             }
             if (!ready_.empty()) until = gpr_time_0(GPR_CLOCK_MONOTONIC);
         }
-        return (*stream_)->ended() ? end_stream() : Result<void>();
+        return stream_->ended() ? end_stream() : Result<void>();
     }
 
     Result<void> open_stream() {
@@ -219,7 +192,7 @@ private:
             create.add_bool(6, true); // prev_kv: the digest needs each key's previous version
         }
         KVILT_TRY_ASSIGN(stream, keys_->client().watch(bytes));
-        stream_ = {backend_.lifetime(), [&] { return std::move(stream); }};
+        stream_ = std::move(stream);
         return {};
     }
     // Closes the stream, so that the next call tries another server.
@@ -245,12 +218,11 @@ private:
                 feed.stream_ = {};
             }
         } attempt{*this};
-        Batch records;
+        std::vector<FeedChange> changes;
         bool has_changes = false;
         bool lacks_previous = false;
         const auto end_commit = [&] {
-            if (records.empty()) return;
-            ready_.emplace_back(std::exchange(records, Batch())).set_position(encode(seen_));
+            if (!changes.empty()) ready_.push_back({std::exchange(changes, {}), encode(seen_)});
         };
         const auto take_event = [&](const WatchEvent& event) {
             has_changes = true;
@@ -258,7 +230,8 @@ private:
             seen_.revision = event.pair.changed_at;
             const Bytes key = event.pair.key.substr(keys_->prefix().size());
             if (key.starts_with(marker_prefix) || !keys_->owns(key)) return;
-            add(records, key, event.pair, event.erased);
+            changes.push_back({std::string(key), std::nullopt, deadline_of(event.pair.lease)});
+            if (!event.erased) changes.back().value = event.pair.value;
             if (event.previous) *seen_.digest -= hash_of(*event.previous);
             if (!event.erased) *seen_.digest += hash_of(event.pair);
             lacks_previous = lacks_previous || (!event.previous && (event.erased || event.pair.version > 1));
@@ -275,12 +248,6 @@ private:
         return reply;
     }
 
-    static void add(Batch& records, Bytes key, const KeyValue& one, bool erased) {
-        const DeadlineStamp stamp(erased ? no_deadline : deadline_of(one.lease));
-        const Kind kind = erased ? Kind::tombstone : Kind::put;
-        records.add({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = one.value}});
-    }
-
     // Waits until every change made before this call has arrived. A newer cluster revision may be due to this store's
     // changes, which are still in flight, or to other stores' changes, which the stream never delivers. We cannot tell
     // which, so we write a marker key and wait for its event.
@@ -290,7 +257,7 @@ private:
         // may reuse revisions. Restoring ends the watch stream, however, so also check that the stream is still open.
         if (present.revision <= seen_.revision) {
             KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
-            return stream_.is_open() ? Result<void>() : open_stream();
+            return stream_ != nullptr ? Result<void>() : open_stream();
         }
         KVILT_TRY_ASSIGN(target, change_marker());
         const gpr_timespec end = keys_->client().time_limit();
@@ -318,19 +285,12 @@ private:
         }
     }
 
-    // The prefix of marker keys. They cannot collide with row keys, in which the second 0xFF would have to be followed
-    // by an eight-byte collection number.
-    static constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
-                                         "f"};
-
-    kvilt::detail::BackendRef<Backend> backend_;
-    const PrefixedKeys* keys_; // valid while backend_ is open
-    kvilt::detail::Lease<std::unique_ptr<WatchStream>> stream_{};
+    const PrefixedKeys* keys_;
+    std::unique_ptr<WatchStream> stream_{};
     Position seen_;  // the last revision received
     Position shown_; // the last revision returned by next()
-    std::deque<Commit> ready_{};
-    kvilt::detail::CommitLink link_{}; // for the next commit
-    std::string marker_{};             // a key that only this feed writes
+    std::deque<FeedCommit> ready_{};
+    std::string marker_{}; // a key that only this feed writes
 };
 
 } // namespace kvilt::remote::etcd

@@ -8,6 +8,7 @@
 #include <kvilt/detail/remote/etcd/messages.hpp>
 #include <kvilt/detail/remote/etcd/watch_stream.hpp>
 #include <kvilt/detail/remote/forked.hpp>
+#include <kvilt/detail/remote/unknown_outcome.hpp>
 
 #include <algorithm>
 #include <atomic>
@@ -202,7 +203,10 @@ private:
                 KVILT_TRY(renew_token(token, end));
             } else {
                 leave(server);
-                if (outcome == Outcome::unknown && request.writes) return unknown_outcome(request, reply);
+                if (outcome == Outcome::unknown && request.writes)
+                    return unknown_outcome(request.operation,
+                                           "the connection or the server failed after the request was sent (" +
+                                               reply.details + ")");
             }
             if (gpr_time_cmp(in_ms(pause_ms), end) >= 0) return unavailable(request, reply.details);
             retries_.fetch_add(1, std::memory_order_relaxed);
@@ -456,11 +460,6 @@ private:
         return failure(Errc::incompatible, request.operation,
                        "the endpoints now lead to a different etcd cluster, so the request was not executed: if the "
                        "cluster was restored or replaced on purpose, reopen the store");
-    }
-    static std::unexpected<Error> unknown_outcome(const Request& request, const Reply& reply) {
-        return failure(Errc::unknown, request.operation,
-                       "the connection or the server failed after the request was sent (" + reply.details +
-                           "): it may have been executed, or may still be");
     }
 
     const RpcLibrary library_; // declared first, because the other members need gRPC

@@ -1,18 +1,14 @@
-// Maps one store's keys into etcd's key space, and builds the requests that read and write them.
+// Maps one store's keys into etcd's key space.
 #pragma once
 
-#include <kvilt/core/batch.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/remote/etcd/client.hpp>
 #include <kvilt/detail/remote/etcd/deadline.hpp>
 #include <kvilt/detail/remote/etcd/messages.hpp>
-#include <kvilt/detail/remote/etcd/read_point.hpp>
-#include <kvilt/detail/remote/etcd/transaction_request.hpp>
 #include <kvilt/detail/remote/key_prefix.hpp>
 
 #include <algorithm>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,47 +16,6 @@
 #include <vector>
 
 namespace kvilt::remote::etcd {
-
-// Normalizes a batch for an etcd transaction, which may not write a key twice. Keeps the last write to each key, and
-// splits erased ranges around those keys. The batch must outlive this object.
-class BatchOperations {
-public:
-    explicit BatchOperations(const Batch& batch) {
-        batch.for_each([this](const LogRecord& record) {
-            if (record.kind() != Kind::range_tombstone)
-                writes_.insert_or_assign(record.key(), &record);
-            else
-                erase(record);
-        });
-        for (const Range& range : std::exchange(ranges_, {})) add_without_writes(range);
-    }
-
-    const std::map<Bytes, const LogRecord*>& writes() const noexcept { return writes_; }
-    const std::vector<Range>& ranges() const noexcept { return ranges_; }
-
-private:
-    void erase(const LogRecord& record) {
-        Range range{std::string(record.key()), std::nullopt};
-        if (!record.value().empty()) range.to = record.value();
-        if (range.empty()) return;
-        writes_.erase(writes_.lower_bound(range.from), range.to ? writes_.lower_bound(*range.to) : writes_.end());
-        ranges_.push_back(std::move(range));
-    }
-
-    // Adds `range` to the ranges to erase, splitting it so as to leave out the keys that the batch writes later.
-    void add_without_writes(Range range) {
-        for (auto write = writes_.lower_bound(range.from); write != writes_.end() && range.before_end(write->first);
-             ++write) {
-            Range part{range.from, std::string(write->first)};
-            if (!part.empty()) ranges_.push_back(std::move(part));
-            range.from = std::string(write->first) + '\0';
-        }
-        if (!range.empty()) ranges_.push_back(std::move(range));
-    }
-
-    std::map<Bytes, const LogRecord*> writes_{};
-    std::vector<Range> ranges_{};
-};
 
 // Returns the smallest key greater than every key with this prefix.
 inline std::string end_of(Bytes prefix) { return kvilt::prefix(prefix).to.value_or(std::string(no_end)); }
@@ -72,26 +27,20 @@ inline StoredRange stored_range(const std::string& prefix, const Range& range) {
     return stored;
 }
 
-// Calls visit(StoredRange), unless the range contains no valid etcd key.
-template <class Visitor>
-void visit_stored(const std::string& prefix, const Range& range, Visitor visit) {
-    if (range.empty()) return;
+// Returns nothing if the range contains no valid etcd key.
+inline std::optional<StoredRange> stored_part(const std::string& prefix, const Range& range) {
+    if (range.empty()) return std::nullopt;
     StoredRange stored = stored_range(prefix, range);
     // Skip the range ["", "\0") of a store without a prefix, because etcd would interpret that end as `no_end`. The
     // only key in that range is the empty key.
-    if (!range.to || stored.from < stored.end) visit(std::move(stored));
+    if (range.to && stored.from >= stored.end) return std::nullopt;
+    return stored;
 }
 
-// Calls visit(StoredRange), in key order, for each part of `range` that lies in the key space `rows`. KeySpace::user
-// excludes collection rows, so it yields the parts before and after them.
-template <class Visitor>
-void visit_parts(const std::string& prefix, const Range& range, KeySpace rows, Visitor visit) {
-    const auto pass_on = [&](const Range& part) { visit_stored(prefix, part, visit); };
-    if (rows == KeySpace::all) return pass_on(range);
-    const std::string marker(row_marker);
-    pass_on({range.from, range.to ? std::min(*range.to, marker) : marker});
-    pass_on({std::max(range.from, std::string(rows_end)), range.to});
-}
+// The prefix of the keys that change feeds write for a moment. They cannot collide with row keys, in which the second
+// 0xFF would have to be followed by an eight-byte collection number.
+inline constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
+                                     "f"};
 
 // Thread-safe.
 class PrefixedKeys {
@@ -112,10 +61,6 @@ public:
     StoredKey stored(Bytes key) const noexcept { return {prefix(), key}; }
 
     Result<void> check_key(Bytes key) const {
-        if (key.size() > key_bytes_max)
-            return failure(Errc::invalid_argument, "use key",
-                           "the key has " + std::to_string(key.size()) + " bytes; the limit is " +
-                               std::to_string(key_bytes_max));
         if (!key.empty() || !prefix().empty()) [[likely]]
             return prefix_.check_owns(key);
         return failure(Errc::invalid_argument, "use key",
@@ -134,27 +79,41 @@ public:
 
     // ---- reading
 
-    // Calls use(const KeyValue&) and returns true if the key exists and has not expired.
+    // Returns whether reads show this entry of the store's range. Fails if it reveals a store whose keys mix with ours.
+    Result<bool> shows(const KeyValue& one) const {
+        const Bytes key = one.key.substr(prefix().size());
+        if (owns(key)) return !key.starts_with(marker_prefix);
+        if (KeyPrefix::is_nested_record(key) && one.value == plain_layout) return prefix_.overlap_error(key);
+        return false;
+    }
+
+    // Reads one page of the range, and calls use(const KeyValue&) for each etcd key in it.
     template <class Use>
-    Result<bool> find(Bytes key, RangeOptions options, const std::optional<ReadPoint>& at, Use&& use) const {
-        KVILT_TRY(check_key(key));
-        if (at) {
-            KVILT_TRY_ASSIGN(revision, at->revision_to_read());
-            options.revision = revision;
+    Result<RangeReply> read_page(const StoredRange& range, const RangeOptions& options, Use use) const {
+        const auto write = [&](pbf_writer& to) { write_range(to, range, options); };
+        KVILT_TRY_ASSIGN(reply, send(Method::range, "scan", write, false));
+        return parse(reply.bytes(),
+                     [&](pbf_reader message) { return read_page_reply(message, range, options.descending, use); });
+    }
+
+    // Calls visit(const KeyValue&), which returns a Visit, for each etcd key in the range, in order. Pages
+    // start at `options.limit` entries, and then adapt to the size of the entries.
+    template <class Visitor>
+    Result<void> for_each(StoredRange rest, RangeOptions options, Visitor visit) const {
+        for (bool more = true; more;) {
+            std::string last;
+            std::size_t bytes = 1;
+            KVILT_TRY_ASSIGN(page, read_page(rest, options, [&](const KeyValue& one) {
+                                 last = one.key;
+                                 bytes += one.key.size() + one.value.size();
+                                 more = more && visit(one) == Visit::more;
+                             }));
+            more = more && page.more;
+            const auto fitting = options.limit * static_cast<std::int64_t>(512_KiB) / static_cast<std::int64_t>(bytes);
+            options.limit = std::clamp<std::int64_t>(fitting, 16, 8'192);
+            rest.from = last + '\0';
         }
-        const auto write = [&](pbf_writer& to) { write_get(to, stored(key), options); };
-        KVILT_TRY_ASSIGN(reply, send(Method::range, "get", write, false, !options.serializable));
-        bool found = false;
-        KVILT_TRY_ASSIGN(header, parse(reply.bytes(), [&](pbf_reader message) {
-                             return read_get_reply(message, stored(key), [&](const KeyValue& one) {
-                                 const Deadline deadline = deadline_of(one.lease);
-                                 found = deadline == no_deadline || deadline > (at ? at->now : now());
-                                 if (at) at->note(one, key, deadline);
-                                 if (found) use(one);
-                             });
-                         }));
-        if (at) at->note(header.revision);
-        return found;
+        return {};
     }
 
     // Returns the cluster ID and the current revision.
@@ -164,23 +123,10 @@ public:
     // of other stores, and does not read from a snapshot.
     template <class Visitor>
     Result<void> for_each_name(const Range& range, Visitor visit) const {
-        constexpr std::int64_t page_keys = 8'192;
-        std::optional<StoredRange> rest;
-        visit_stored(prefix(), range, [&](StoredRange all) { rest = std::move(all); });
-        while (rest) {
-            const auto write = [&](pbf_writer& to) { write_range(to, *rest, {.limit = page_keys, .keys_only = true}); };
-            KVILT_TRY_ASSIGN(reply, send(Method::range, "list keys", write, false));
-            std::vector<Bytes> names;
-            KVILT_TRY_ASSIGN(page, parse(reply.bytes(), [&](pbf_reader message) {
-                                 return read_page_reply(message, *rest, false,
-                                                        [&](const KeyValue& one) { names.push_back(one.key); });
-                             }));
-            for (const Bytes name : names)
-                if (visit(name.substr(prefix().size())) == Visit::stop) return {};
-            if (!page.more) break;
-            rest->from = std::string(names.back()) + '\0';
-        }
-        return {};
+        const std::optional<StoredRange> names = stored_part(prefix(), range);
+        if (!names) return {};
+        return for_each(*names, {.limit = 8'192, .keys_only = true},
+                        [&](const KeyValue& one) { return visit(one.key.substr(prefix().size())); });
     }
 
     // ---- writing
@@ -199,123 +145,6 @@ public:
         return lease;
     }
 
-    void add_write(TransactionRequest& request, Bytes key, std::optional<Bytes> value, std::int64_t lease) const {
-        if (value)
-            request.then(Operation::put, [&](pbf_writer& to) { write_put(to, stored(key), *value, lease); });
-        else
-            request.then(Operation::erase, [&](pbf_writer& to) { write_erase(to, stored(key)); });
-    }
-
-    // Adds a batch's writes, after granting the leases that they need.
-    Result<void> add_writes(TransactionRequest& request, const BatchOperations& operations) const {
-        Deadline granted = no_deadline;
-        for (const auto& [key, record] : operations.writes()) {
-            KVILT_TRY(check_key(key));
-            const Deadline deadline = DeadlineStamp::read(record->cell());
-            if (record->kind() != Kind::put || deadline <= now()) {
-                add_write(request, key, std::nullopt, 0);
-                continue;
-            }
-            if (deadline != granted) KVILT_TRY(grant_lease(deadline));
-            granted = deadline;
-            add_write(request, key, record->value(), lease_of(deadline));
-        }
-        for (const Range& range : operations.ranges()) {
-            KVILT_TRY_ASSIGN(parts, own_parts(range));
-            for (const Range& part : parts)
-                visit_stored(prefix(), part, [&](const StoredRange& stored) {
-                    request.then(Operation::erase, [&](pbf_writer& to) { write_range(to, stored); });
-                });
-        }
-        return {};
-    }
-
-    // Returns whether the comparisons held. If they did not, calls use(n, pbf_reader) with each reply from the
-    // `otherwise` branch. Fails with Errc::not_found if a lease has expired.
-    template <class Use>
-    Result<bool> commit(const TransactionRequest& request, Use use) const {
-        auto reply = client_->send({Method::transaction, "commit", Slice(request.encode()), true});
-        if (!reply) {
-            if (reply.error() == Errc::conflict) return false; // see TransactionRequest
-            return std::unexpected(std::move(reply).error());
-        }
-        const auto result = parse(reply->bytes(), [&](pbf_reader message) {
-            return read_transaction_reply(message, [&](bool succeeded, std::size_t n, pbf_reader one) {
-                if (!succeeded) use(n, one);
-            });
-        });
-        if (result) return result->succeeded;
-        return failure(Errc::unknown, "commit", "the reply is malformed, so the commit may have been executed");
-    }
-
-    // Commits a batch conditionally. `add` is called with the TransactionRequest and adds the comparisons. Returns
-    // whether they held. Fails with Errc::conflict if one of the batch's fences is broken.
-    template <class Add>
-    Result<bool> commit_batch(const Batch& batch, Add add) const {
-        const BatchOperations operations(batch);
-        for (;;) {
-            TransactionRequest request(prefix());
-            add(request);
-            add_fences(request, batch);
-            KVILT_TRY(add_writes(request, operations));
-            if (request.operation_count() == 0) return true;
-            auto committed = commit(request, [](std::size_t, pbf_reader) {});
-            if (committed == false) KVILT_TRY(check_fences(batch));
-            if (committed || committed.error() != Errc::not_found) return committed;
-        }
-    }
-
-    // Multi-key compare-and-set. Commits only if every key in `expected` has its expected value (or is absent) and, if
-    // `first` is given, the first key has that deadline. Returns whether it committed. `add` supplies the writes: it
-    // takes the TransactionRequest and the first key's lease ID, and returns Result<void>.
-    //
-    // The first request guesses the leases. If it fails, the reply contains each key's value and lease, which reveals
-    // whether the value has expired. If the values match after all, the next request compares their revisions instead.
-    //
-    // Fails with Errc::not_found if the current value's lease or one that `add` used has expired; the caller should
-    // then retry. Fails with Errc::conflict if a fence of `fenced` is broken.
-    template <class List, class Add>
-    Result<bool> commit_if(const List& expected, std::optional<Deadline> first, const Batch& fenced, Add add) const {
-        const std::int64_t usual_lease = first && *first != no_deadline ? lease_of(*first) : 0;
-        std::vector<KeyValue> present; // only the revisions and leases
-        for (;;) {
-            TransactionRequest request(prefix());
-            for (std::size_t n = 0; n < expected.size(); ++n) {
-                const auto& [key, value] = expected[n];
-                const auto compare = [&](Target target, std::int64_t wanted) {
-                    request.compare([&](pbf_writer& to) { write_comparison(to, stored(key), target, wanted); });
-                };
-                if (!present.empty()) {
-                    compare(Target::changed_at, present[n].changed_at);
-                } else if (!value) {
-                    compare(Target::changed_at, 0); // the key must be absent
-                } else {
-                    request.compare([&](pbf_writer& to) { write_comparison(to, stored(key), *value); });
-                    compare(Target::lease, usual_lease);
-                }
-                request.otherwise(Operation::get, [&](pbf_writer& to) { write_get(to, stored(key)); });
-            }
-            add_fences(request, fenced);
-            KVILT_TRY(add(request, present.empty() ? usual_lease : present.front().lease));
-            present.assign(expected.size(), {});
-            bool same = true;
-            std::size_t read = 0;
-            const auto take = [&](std::size_t n, pbf_reader message) {
-                require(n < expected.size());
-                same = read_expected(message, expected[n], n == 0 ? first : std::nullopt, present[n]) && same;
-                ++read;
-            };
-            auto committed = commit(request, take);
-            if (!committed || *committed) return committed;
-            if (read != expected.size())
-                // A nested request has no `otherwise` branch to read the keys when it fails, so read them separately.
-                KVILT_TRY(get_all(expected, take));
-            if (!same) return false;
-            KVILT_TRY(check_fences(fenced));
-        }
-    }
-
-private:
     // Returns the parts of a range that may be erased. It skips the keys of other stores that use KeyLayout::terminated
     // and whose prefixes start with ours. Fails with Errc::incompatible if the range contains a store that uses
     // KeyLayout::plain, because its keys are indistinguishable from ours.
@@ -339,6 +168,7 @@ private:
         return parts;
     }
 
+private:
     // Returns the range to skip around `key`, which belongs to another store or is our layout record.
     Result<Range> keys_to_skip(Bytes key) const {
         // Check for a key that was written by a store whose prefix is shorter than ours.
@@ -362,57 +192,6 @@ private:
                        "the range contains the store with the prefix \"" + longer +
                            "\": erase smaller ranges, or open this store with .key_layout = KeyLayout::plain to "
                            "erase the keys of both");
-    }
-
-    void add_fences(TransactionRequest& request, const Batch& batch) const {
-        for (const auto& fence : batch.fences())
-            request.compare([&](pbf_writer& to) {
-                if (fence->value)
-                    write_comparison(to, stored(fence->key), Bytes(*fence->value));
-                else
-                    write_comparison(to, stored(fence->key), Target::changed_at, 0); // the key must be absent
-            });
-    }
-
-    // A transaction's reply does not say which comparison failed, so this reads the fences' keys to find out.
-    Result<void> check_fences(const Batch& batch) const {
-        for (const auto& fence : batch.fences()) {
-            std::optional<std::string> present;
-            KVILT_TRY(find(fence->key, {}, std::nullopt, [&](const KeyValue& one) { present = one.value; }));
-            if (present != fence->value) fence->broken.store(true);
-        }
-        return batch.check_fences();
-    }
-
-    // Calls use(n, pbf_reader) with the reply for each key.
-    template <class List, class Use>
-    Result<void> get_all(const List& expected, Use use) const {
-        const auto write = [&](pbf_writer& to) {
-            for (const auto& [key, value] : expected) {
-                const StoredKey wanted = stored(key);
-                add_operation(to, Operation::get, [&](pbf_writer& get) { write_get(get, wanted); });
-            }
-        };
-        KVILT_TRY_ASSIGN(reply, send(Method::transaction, "commit", write, false));
-        KVILT_TRY(
-            parse(reply.bytes(), [&](pbf_reader message) { return read_gets_reply(message, expected.size(), use); }));
-        return {};
-    }
-
-    // Parses one key's current state into `present`, and returns whether it matches `expected`.
-    template <class Expected>
-    bool read_expected(pbf_reader message, const Expected& expected, std::optional<Deadline> wanted,
-                       KeyValue& present) const {
-        const auto& [key, value] = expected;
-        bool same = !value;
-        read_get_reply(message, stored(key), [&](const KeyValue& one) {
-            const Deadline deadline = deadline_of(one.lease);
-            const bool expired = deadline <= now();
-            present.changed_at = one.changed_at;
-            present.lease = expired ? 0 : one.lease;
-            same = expired ? !value : value && *value == one.value && (!wanted || *wanted == deadline);
-        });
-        return same;
     }
 
     KeyPrefix prefix_;

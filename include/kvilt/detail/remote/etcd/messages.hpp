@@ -155,6 +155,12 @@ inline void write_put(pbf_writer& to, const StoredKey& key, Bytes value, std::in
     if (lease != 0) to.add_int64(3, lease);
 }
 
+// Writes a put that leaves the key attached to its lease. The key must exist.
+inline void write_put_in_lease(pbf_writer& to, const StoredKey& key, Bytes value) {
+    write_put(to, key, value, 0);
+    to.add_bool(6, true); // `ignore_lease`
+}
+
 inline void write_erase(pbf_writer& to, const StoredKey& key) { to.add_bytes_vectored(1, key.prefix, key.key); }
 
 // The property of a key that a transaction compares.

@@ -34,19 +34,10 @@ public:
         add_operation(to, kind, write);
         operations_.ends.push_back(operations_.bytes.size());
     }
-    // Adds an operation to run if a comparison fails. It is ignored if the request has more than `together_max`
-    // comparisons or operations, because the request then has to be split into nested transactions.
-    template <class Write>
-    void otherwise(Operation kind, Write write) {
-        pbf_writer to(otherwise_);
-        add_otherwise(to, kind, write);
-    }
-
-    std::size_t operation_count() const noexcept { return operations_.ends.size(); }
 
     std::string encode() const {
         const std::size_t count = std::max(comparisons_.ends.size(), operations_.ends.size());
-        if (count <= together_max) return comparisons_.bytes + operations_.bytes + otherwise_;
+        if (count <= together_max) return comparisons_.bytes + operations_.bytes;
         const std::size_t all = comparisons_.ends.size() + operations_.ends.size();
         std::size_t group = 1;
         while (group * group < all) ++group;
@@ -109,7 +100,6 @@ private:
     const std::string& prefix_;
     Fields comparisons_{};
     Fields operations_{};
-    std::string otherwise_{};
 };
 
 } // namespace kvilt::remote::etcd

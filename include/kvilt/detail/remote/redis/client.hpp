@@ -5,6 +5,7 @@
 #include <kvilt/detail/remote/redis/cluster.hpp>
 #include <kvilt/detail/remote/redis/reply_type.hpp>
 #include <kvilt/detail/remote/redis/server_error.hpp>
+#include <kvilt/detail/remote/unknown_outcome.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/remote/redis/options.hpp>
 
@@ -240,7 +241,7 @@ private:
             return failure(writes ? Errc::unknown : Errc::corruption, operation,
                            server + " sent a reply of the wrong type: check the server and any proxy in front of it");
         if (delivery == Delivery::lost && writes)
-            return failure(Errc::unknown, operation, server + " did not respond", connection->error());
+            return unknown_outcome(operation, server + " did not respond", connection->error());
         return failure(Errc::unavailable, operation, server, connection->error());
     }
 

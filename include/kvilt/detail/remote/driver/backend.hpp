@@ -1,0 +1,355 @@
+// The backend for every server that has a remote::Driver.
+// docs/decisions/0098-one-backend-for-all-drivers.md
+#pragma once
+
+#include <kvilt/conflict/expiring.hpp>
+#include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/remote/driver/mutations.hpp>
+#include <kvilt/detail/remote/driver/scan.hpp>
+#include <kvilt/detail/txn/transaction_backend.hpp>
+
+#include <algorithm>
+#include <concepts>
+#include <memory>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+namespace kvilt::remote {
+
+// Conditional commits
+//
+// Callers compare values, and regard an expired value as absent. A driver compares exactly what is stored. The first
+// attempt at a commit therefore guesses what is stored: no entry for an absent key, and a likely deadline for a present
+// one. If the driver rejects that, the keys are read. Unless a value really differs, the next attempt guards the
+// versions that the read has found.
+//
+// Invariants:
+//   1. A commit succeeds only through guards that imply the caller's condition.
+//   2. A comparison fails, and a fence breaks, only on the evidence of a read.
+//   3. Every key and value is checked against the driver's limits before the driver sees any of them.
+//
+// A kvilt::Backend: see docs/design/backend.md. Thread-safe.
+template <class D>
+class DriverBackend {
+public:
+    using ReadPoint = DriverReadPoint<D>;
+    using PutOptions = ExpiringWriteOptions;
+    using EraseOptions = WriteOptions;
+    using WriteResult = Result<void>;
+    using ScanCursor = DriverScan<D>;
+    using Transaction = detail::TransactionBackend<DriverBackend>;
+    class Committer;
+    static constexpr Capabilities provides = Capabilities{Capability::ordered_keys,
+                                                          Capability::ordered_placement,
+                                                          Capability::snapshots,
+                                                          Capability::total_order,
+                                                          Capability::threads_many,
+                                                          Capability::linearizable,
+                                                          Capability::reads_see_writes,
+                                                          Capability::survives_process,
+                                                          Capability::durable,
+                                                          Capability::syncs,
+                                                          Capability::expires,
+                                                          Capability::deadlines,
+                                                          Capability::conditional_writes,
+                                                          Capability::fences,
+                                                          Capability::batches,
+                                                          Capability::conditional_batches,
+                                                          Capability::range_erase,
+                                                          Capability::multi_get,
+                                                          Capability::transactions,
+                                                          Capability::remote} |
+                                             Capabilities{Capability::consistency_levels}.when(ReadsStale<D>);
+
+    static Result<std::unique_ptr<DriverBackend>> open(const typename D::Options& options) {
+        KVILT_TRY_ASSIGN(driver, D::open(options));
+        auto backend = std::make_unique<DriverBackend>(*driver);
+        backend->owned_ = std::move(driver);
+        return backend;
+    }
+    explicit DriverBackend(D& driver) : driver_(driver), mutations_(D::name, driver.limits()) {}
+
+    // ---- writing
+
+    template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
+    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options, const Fences&... fences) {
+        KVILT_TRY_ASSIGN(writes, single(key, value, detail::as_put_options<PutOptions>(options)));
+        return commit_fenced(writes, fences_of(fences...));
+    }
+    template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
+    Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& expected, const Options& given,
+                       const Fences&... fences) {
+        const PutOptions& options = detail::as_put_options<PutOptions>(given);
+        KVILT_TRY_ASSIGN(writes, single(key, desired, options));
+        const ExpectedValue values[]{{key, expected.value}};
+        return commit_if({.values = values, .inherits_deadline = !options.has_deadline()}, fences_of(fences...),
+                         writes);
+    }
+
+    Result<void> commit(const Batch& batch, Always, const WriteOptions&) {
+        KVILT_TRY_ASSIGN(writes, mutations_.of(batch, now()));
+        return commit_fenced(writes, batch);
+    }
+
+    Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions&) {
+        const Deadline time = now();
+        KVILT_TRY_ASSIGN(writes, mutations_.of(batch, time));
+        if (condition.first_deadline <= time) return false; // the first key has expired
+        return commit_if({.values = condition.values, .first_deadline = condition.first_deadline}, batch, writes);
+    }
+
+    Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options) {
+        return commit(ranges, Always(), options);
+    }
+
+    Result<Deadline> deadline_of(const PutOptions& options) const {
+        return options.has_deadline() ? mutations_.storable(options.deadline(now())) : no_deadline;
+    }
+
+    // ---- reading
+
+    Deadline now() const { return driver_.now(); }
+    std::chrono::microseconds time_until(Deadline deadline) const { return conflict::Expiring::ttl(deadline, now()); }
+
+    static constexpr bool offers(ConsistencyLevel level) noexcept {
+        return !ReadsStale<D> || (level != ConsistencyLevel::two && level != ConsistencyLevel::all);
+    }
+
+    template <class Use>
+    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
+        const detail::RunningCallback running(this);
+        KVILT_TRY_ASSIGN(entries, fetch({&key, 1}, at));
+        if (entries.empty() || !is_visible(entries.front(), at)) return false;
+        const DeadlineStamp stamp(entries.front().deadline);
+        use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = entries.front().value}});
+        return true;
+    }
+
+    template <class Use>
+    Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
+        const detail::RunningCallback running(this);
+        KVILT_TRY_ASSIGN(entries, fetch(keys, at));
+        for (std::size_t n = 0; n < keys.size(); ++n) {
+            const Entry* const entry = find(entries, keys[n]);
+            if (entry == nullptr || !is_visible(*entry, at)) continue;
+            const DeadlineStamp stamp(entry->deadline);
+            use(n, Record{.key = keys[n], .cell = {.stamp = stamp.bytes(), .value = entry->value}});
+        }
+        return {};
+    }
+
+    // Scans are linearizable at every consistency level.
+    ScanCursor cursor(const Range& range, ReadAt<ReadPoint> at, KeySpace keys) const {
+        return ScanCursor(driver_, range, at.snapshot, keys);
+    }
+
+    Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const {
+        RemainingTtl left;
+        KVILT_TRY(read(key, at, [&](const Record& record) {
+            left = conflict::Expiring::ttl(DeadlineStamp::read(record.cell),
+                                           at.snapshot != nullptr ? at.snapshot->now : now());
+        }));
+        return left;
+    }
+
+    ReadPoint take_snapshot() const {
+        ReadPoint at = ReadPoint::unpinned(now());
+        at.shared->taken = driver_.snapshot(at.shared->snapshot);
+        return at;
+    }
+    void release_snapshot(const ReadPoint&) const noexcept {} // the last copy of the read point does that
+
+    // ---- maintenance
+
+    D& driver() const noexcept { return driver_; }
+    std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
+    auto stats() const { return driver_.stats(); }
+    Result<void> sync() const { return {}; }  // acknowledged writes are already durable
+    Result<void> close() const { return {}; } // the driver's destructor closes the connections
+
+private:
+    struct Condition {
+        std::span<const ExpectedValue> values{};
+        std::optional<Deadline> first_deadline{}; // that the first key must have
+        bool inherits_deadline = false;           // the only write takes the deadline of the value that it replaces
+    };
+
+    // Returns the entries in key order.
+    Result<std::vector<Entry>> fetch(std::span<const Bytes> keys, ReadAt<ReadPoint> at) const {
+        if (!offers(at.level))
+            return failure(Errc::invalid_argument, "get",
+                           std::string(D::name) + " reads from either one server or a quorum: use "
+                                                  "ConsistencyLevel::one or ConsistencyLevel::quorum");
+        for (const Bytes key : keys) KVILT_TRY(mutations_.check_key(key));
+        if (at.snapshot != nullptr) KVILT_TRY(at.snapshot->shared->taken);
+        if (keys.empty()) return {};
+        if constexpr (ReadsStale<D>)
+            if (at.level == ConsistencyLevel::one && at.snapshot == nullptr && keys.size() == 1)
+                return driver_.get_stale(keys.front());
+        auto entries = driver_.get_many(keys, at.snapshot != nullptr ? &at.snapshot->shared->snapshot : nullptr);
+        if (entries) std::ranges::sort(*entries, {}, &Entry::key);
+        return entries;
+    }
+    static const Entry* find(const std::vector<Entry>& entries, Bytes key) {
+        const auto found = std::ranges::partition_point(entries, [&](const Entry& one) { return one.key < key; });
+        return found != entries.end() && found->key == key ? &*found : nullptr;
+    }
+    bool is_visible(const Entry& entry, ReadAt<ReadPoint> at) const {
+        if (at.snapshot != nullptr) return at.snapshot->note(entry);
+        return entry.deadline == no_deadline || entry.deadline > now();
+    }
+
+    Result<Mutations> single(Bytes key, std::optional<Bytes> value, const PutOptions& options) const {
+        const Deadline time = options.has_deadline() ? now() : 0;
+        const Deadline deadline = options.has_deadline() ? options.deadline(time) : no_deadline;
+        KVILT_TRY_ASSIGN(write, mutations_.of(key, value, deadline, time));
+        return Mutations{{write}};
+    }
+    template <class... Fences>
+    static Batch fences_of(const Fences&... fences) {
+        Batch fenced;
+        (fenced.require(fences), ...);
+        return fenced;
+    }
+
+    static KeyGuard guess(Bytes key, std::optional<Bytes> value, Deadline deadline) {
+        if (!value) return {key};
+        const Deadline likely = is_in_catalogue(key) ? no_deadline : deadline;
+        return {.key = key, .wants = KeyGuard::Wants::value, .value = *value, .deadline = likely};
+    }
+
+    // Adds the guards of the fences.
+    Result<bool> send(Guards guards, const Batch& fenced, const Mutations& writes, typename D::Snapshot* at) {
+        for (const auto& fence : fenced.fences()) guards.keys.push_back(guess(fence->key, fence->value, no_deadline));
+        std::ranges::sort(guards.keys, {}, &KeyGuard::key);
+        return driver_.commit(guards, writes, at);
+    }
+
+    // After a rejected commit, reads `keys` and the keys of the fences. Fails with Errc::conflict if a fence is broken.
+    Result<std::vector<Entry>> read_rejected(std::vector<Bytes> keys, const Batch& fenced) const {
+        for (const auto& fence : fenced.fences()) keys.push_back(fence->key);
+        KVILT_TRY_ASSIGN(entries, fetch(keys, {}));
+        for (const auto& fence : fenced.fences()) {
+            const Entry* const entry = find(entries, fence->key);
+            const bool holds = entry ? entry->value == fence->value && entry->deadline == no_deadline : !fence->value;
+            if (!holds) fence->broken.store(true);
+        }
+        KVILT_TRY(fenced.check_fences());
+        return entries;
+    }
+
+    Result<void> commit_fenced(const Mutations& writes, const Batch& fenced) {
+        if (writes.keys.empty() && writes.erased_ranges.empty()) return {};
+        KVILT_TRY_ASSIGN(committed, send({}, fenced, writes, nullptr));
+        if (committed) return {};
+        KVILT_TRY(read_rejected({}, fenced));
+        return detail::Fence::stale();
+    }
+
+    Result<bool> commit_if(const Condition& condition, const Batch& fenced, Mutations& writes) {
+        Guards guards;
+        std::vector<Bytes> keys;
+        for (const auto& [key, value] : condition.values) {
+            KVILT_TRY(mutations_.check_key(key));
+            guards.keys.push_back(guess(key, value, condition.first_deadline.value_or(no_deadline)));
+            keys.push_back(key);
+        }
+        for (;;) {
+            Result<bool> committed = send(guards, fenced, writes, nullptr);
+            if (!committed || *committed) return committed;
+            KVILT_TRY_ASSIGN(entries, read_rejected(keys, fenced));
+            if (!matches(condition, entries, writes)) return false;
+            for (KeyGuard& guard : guards.keys) {
+                const Entry* const entry = find(entries, guard.key);
+                guard = entry ? KeyGuard{guard.key, KeyGuard::Wants::version, entry->version} : KeyGuard{guard.key};
+            }
+        }
+    }
+
+    // Returns whether the condition holds for `entries`, and passes on an inherited deadline.
+    bool matches(const Condition& condition, const std::vector<Entry>& entries, Mutations& writes) const {
+        const Deadline time = now();
+        for (const ExpectedValue& expected : condition.values) {
+            const Entry* const entry = find(entries, expected.key);
+            const bool is_present = entry != nullptr && entry->deadline > time;
+            if (is_present ? entry->value != expected.value : expected.value.has_value()) return false;
+            if (!is_present || &expected != &condition.values.front()) continue;
+            if (condition.first_deadline.value_or(entry->deadline) != entry->deadline) return false;
+            if (!condition.inherits_deadline) continue;
+            writes.keys.front().deadline = entry->deadline;
+            writes.keys.front().keeps_deadline = true;
+        }
+        return true;
+    }
+
+    std::unique_ptr<D> owned_{}; // null while a driver uses a backend on itself
+    D& driver_;
+    MutationBuilder mutations_;
+    std::shared_ptr<void> collections_in_use_{};
+};
+
+// All reads of a transaction use the snapshot that its first read pins. The commit guards the version of every entry
+// that it has read. Not thread-safe. Must be destroyed before the backend.
+template <class D>
+class DriverBackend<D>::Committer {
+public:
+    explicit Committer(DriverBackend& backend) : backend_(backend) {}
+    Committer(const Committer&) = delete;
+    Committer& operator=(const Committer&) = delete;
+
+    DriverBackend& backend() const noexcept { return backend_; }
+
+    const ReadPoint& snapshot() {
+        if (at_.shared == nullptr) at_ = ReadPoint::unpinned(backend_.now());
+        at_.seen = &seen_;
+        return at_;
+    }
+
+    // Other clients cannot be blocked, so every attempt is optimistic.
+    void hold_back_writers(detail::LeaseClock::duration) const noexcept {}
+
+    // Applies the batch and returns true, unless anything in `reads` has changed since the snapshot. `read_until` is
+    // the earliest deadline of any value that was read.
+    Result<bool> commit(const Batch& batch, engine::ReadSet& reads, const WriteOptions&, Deadline read_until) {
+        const Deadline now = backend_.now();
+        KVILT_TRY_ASSIGN(writes, backend_.mutations_.of(batch, now));
+        if (read_until <= now) return false;
+        Result<bool> committed =
+            backend_.send(guards_of(reads), batch, writes, at_.shared != nullptr ? &at_.shared->snapshot : nullptr);
+        if (committed == false) KVILT_TRY(backend_.read_rejected({}, batch));
+        return committed;
+    }
+
+private:
+    static KeyGuard unchanged(SeenVersions::const_iterator seen) {
+        return {seen->first, KeyGuard::Wants::version, seen->second};
+    }
+
+    Guards guards_of(engine::ReadSet& reads) const {
+        reads.sort();
+        Guards guards;
+        for (const Bytes key : reads.keys())
+            if (const auto seen = seen_.find(key); seen != seen_.end())
+                guards.keys.push_back(unchanged(seen));
+            else if (backend_.mutations_.check_key(key)) // otherwise the read was refused
+                guards.keys.push_back({key});
+        for (const auto& [place, ranges] : reads.ranges())
+            for (const Range& range : ranges)
+                for (Range& part : parts_of(range, place.rows)) {
+                    RangeGuard& guard = guards.ranges.emplace_back(RangeGuard{std::move(part)});
+                    for (auto seen = seen_.lower_bound(guard.range.from);
+                         seen != seen_.end() && guard.range.before_end(seen->first); ++seen)
+                        guard.entries.push_back(unchanged(seen));
+                }
+        return guards;
+    }
+
+    DriverBackend& backend_;
+    ReadPoint at_{};
+    SeenVersions seen_{};
+};
+
+} // namespace kvilt::remote

@@ -1,0 +1,147 @@
+// Read points and cursors on top of a driver's snapshots and pages.
+#pragma once
+
+#include <kvilt/core/storage/record.hpp>
+#include <kvilt/detail/backend/cursor.hpp>
+#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/remote/driver.hpp>
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::remote {
+
+// The version of each entry that a transaction has come across, including the expired ones.
+using SeenVersions = std::map<std::string, Version, std::less<>>;
+
+template <class D>
+struct DriverReadPoint {
+    struct Shared {
+        typename D::Snapshot snapshot{};
+        Result<void> taken{}; // take_snapshot() cannot fail, so reads report its error
+    };
+
+    std::shared_ptr<Shared> shared{};
+    Deadline now = 0;                   // values that have expired by this time are absent
+    Deadline* first_deadline = nullptr; // in a transaction: the earliest deadline of any value read
+    SeenVersions* seen = nullptr;       // in a transaction
+
+    static DriverReadPoint unpinned(Deadline now) { return {std::make_shared<Shared>(), now}; }
+
+    // Records that the entry was read, and returns false if it has expired.
+    bool note(const Entry& entry) const {
+        if (seen != nullptr) seen->insert_or_assign(entry.key, entry.version);
+        if (entry.deadline <= now) return false;
+        if (first_deadline != nullptr) *first_deadline = std::min(*first_deadline, entry.deadline);
+        return true;
+    }
+};
+
+// Returns the non-empty parts of `range` that lie in the key space, in key order. KeySpace::user has a part on either
+// side of the collections' rows.
+inline std::vector<Range> parts_of(const Range& range, KeySpace keys) {
+    std::vector<Range> parts{range};
+    if (keys == KeySpace::user)
+        parts = {detail::remainder(range, detail::Direction::backward, row_marker),
+                 detail::remainder(range, detail::Direction::forward, rows_end)};
+    std::erase_if(parts, [](const Range& part) { return part.empty(); });
+    return parts;
+}
+
+// A detail::Cursor. Each seek or change of direction costs a request. Must be destroyed before the driver.
+template <class D>
+class DriverScan : public detail::CursorBase<DriverScan<D>> {
+public:
+    // Without a read point, this reads the first page at once, so that the scan sees the state at its creation.
+    DriverScan(D& driver, Range range, const DriverReadPoint<D>* at, KeySpace keys)
+        : driver_(&driver), range_(std::move(range)), keys_(keys),
+          at_(at != nullptr ? *at : DriverReadPoint<D>::unpinned(driver.now())), status_(at_.shared->taken) {
+        if (at != nullptr) return;
+        plan_pass(Direction::forward, std::nullopt);
+        if (!parts_.empty()) status_ = read_page();
+        has_first_page_ = true;
+    }
+
+    Bytes key() const noexcept { return entries_[next_ - 1].key; }
+    Bytes value() const noexcept { return entries_[next_ - 1].value; }
+    // The value with its deadline. Valid until the next step.
+    Cell cell() {
+        stamp_ = DeadlineStamp(entries_[next_ - 1].deadline);
+        return {.stamp = stamp_.bytes(), .value = value()};
+    }
+    const Result<void>& status() const noexcept { return status_; }
+
+private:
+    friend detail::CursorBase<DriverScan>;
+    using Direction = detail::Direction;
+
+    // Pages are limited by their number of entries, so we estimate the entry size from earlier pages.
+    static constexpr std::size_t first_entries = 64;
+    static constexpr std::size_t page_entries_max = 8'192;
+    static constexpr std::size_t page_bytes = 512_KiB;
+
+    void plan_pass(Direction direction, std::optional<Bytes> gap) {
+        reverse_ = direction == Direction::backward;
+        entries_.clear();
+        next_ = 0;
+        page_entries_ = first_entries;
+        parts_ = parts_of(detail::remainder(range_, direction, gap), keys_);
+        if (!reverse_) std::reverse(parts_.begin(), parts_.end());
+    }
+
+    bool start(Direction direction, std::optional<Bytes> gap) {
+        const bool planned = std::exchange(has_first_page_, false) && direction == Direction::forward && !gap;
+        if (!planned) plan_pass(direction, gap);
+        return advance(direction);
+    }
+
+    bool advance(Direction) {
+        while (status_) {
+            while (next_ < entries_.size())
+                if (at_.note(entries_[next_++])) return true;
+            if (parts_.empty()) return false;
+            status_ = read_page();
+        }
+        return false;
+    }
+
+    Result<void> read_page() {
+        Range& rest = parts_.back();
+        KVILT_TRY_ASSIGN(page, driver_->scan_page({rest, reverse_, page_entries_}, at_.shared->snapshot));
+        if (page.more && page.entries.empty())
+            return failure(Errc::corruption, "scan", "the driver returned an empty page in the middle of a range");
+        entries_ = std::move(page.entries);
+        next_ = 0;
+        if (page.more && reverse_) rest.to = entries_.back().key;
+        if (page.more && !reverse_) rest.from = entries_.back().key + '\0';
+        if (!page.more || rest.empty()) parts_.pop_back();
+
+        std::size_t bytes = 0;
+        for (const Entry& entry : entries_) bytes += entry.key.size() + entry.value.size() + 16;
+        if (bytes != 0)
+            page_entries_ = std::clamp(page_bytes * entries_.size() / bytes, first_entries / 4,
+                                       std::min(8 * page_entries_, page_entries_max));
+        return {};
+    }
+
+    D* driver_;
+    Range range_;
+    KeySpace keys_;
+    DriverReadPoint<D> at_;
+    Result<void> status_;
+    bool has_first_page_ = false; // the constructor read a forward page that no step has used yet
+    bool reverse_ = false;
+    std::size_t page_entries_ = first_entries;
+    std::vector<Range> parts_{}; // still to be read, in reverse order
+    std::vector<Entry> entries_{};
+    std::size_t next_ = 0; // the index after the current entry
+    DeadlineStamp stamp_{};
+};
+
+} // namespace kvilt::remote

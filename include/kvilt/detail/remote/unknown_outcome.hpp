@@ -1,0 +1,18 @@
+// The error of a write that a server may have applied.
+#pragma once
+
+#include <kvilt/core/result.hpp>
+
+#include <string>
+
+namespace kvilt::remote {
+
+[[gnu::cold]] inline std::unexpected<Error> unknown_outcome(const char* operation, const std::string& why,
+                                                            int os_code = 0) {
+    return failure(Errc::unknown, operation,
+                   why + ". The write may have been applied, or may still be even after a read has missed it, so "
+                         "retry only a conditional write that cannot succeed twice",
+                   os_code);
+}
+
+} // namespace kvilt::remote
