@@ -1,6 +1,8 @@
 #include <kvilt/etcd.hpp>
+#include <kvilt/testing/laws/driver.hpp>
 
 #include "../conformance/conformance.hpp"
+#include "../from_environment.hpp"
 #include "etcd/etcd_servers.hpp"
 
 using namespace kvilt;
@@ -10,12 +12,25 @@ TEST_CASE("a store on etcd passes the conformance suite") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.election_ms = 5'000}); // no member loses its leader because it waits for the processor
     int number = 0;
-    using Store = assemble<remote::Etcd>;
+    using Store = remote::Etcd;
     const auto open = [&] {
         return Store::open({.endpoints = servers.endpoints(),
                             .prefix = std::to_string(++number) + "/",
                             .call_time_max = patience})
             .value();
     };
-    test_all(Suite<OfStore<Store>>("`RemoteStore`: etcd", open));
+    test_all(Suite<OfStore<Store>>("`remote::Etcd`", open));
+}
+
+static_assert(std::same_as<assemble<remote::Etcd>, remote::Etcd>); // the spelling of kvilt 0.17
+
+TEST_CASE("the driver for etcd keeps its promises") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    int number = 0;
+    const auto new_store = [&] {
+        return remote::Etcd::Options{
+            .endpoints = servers.endpoints(), .prefix = std::to_string(++number) + "/", .call_time_max = patience};
+    };
+    CHECK(laws::check_driver<remote::etcd::Driver>(new_store, {.races = from_environment("KVILT_RACES", 12)}) == "");
 }
