@@ -41,7 +41,7 @@ function(kvilt_find name header)
     if(TARGET kvilt::${name})
         return()
     endif()
-    find_path(KVILT_${name}_INCLUDE_DIR ${header})
+    find_path(KVILT_${name}_INCLUDE_DIR ${header} PATH_SUFFIXES postgresql) # where Debian has libpq-fe.h
     mark_as_advanced(KVILT_${name}_INCLUDE_DIR)
     if(NOT KVILT_${name}_INCLUDE_DIR)
         return()
@@ -50,6 +50,10 @@ function(kvilt_find name header)
     foreach(library IN LISTS ARGN)
         if(TARGET gRPC::${library}) # prefer the project's own gRPC target, which may be static and need more libraries
             list(APPEND libraries gRPC::${library})
+            continue()
+        endif()
+        if(library STREQUAL "pq" AND TARGET PostgreSQL::PostgreSQL) # likewise
+            list(APPEND libraries PostgreSQL::PostgreSQL)
             continue()
         endif()
         find_library(KVILT_${library}_LIBRARY ${library})
@@ -72,13 +76,15 @@ kvilt_find(xxhash xxhash.h) # used header-only, so there is nothing to link
 
 # Components are the optional dependencies. A kvilt header that needs one has the component's name in its path. For each
 # component, we list the header and libraries to find, and the Debian packages that provide them.
-set(kvilt_components lz4 zstd etcd redis)
+set(kvilt_components lz4 zstd postgres etcd redis)
 set(kvilt_lz4_files lz4.h lz4)
 set(kvilt_zstd_files zstd.h zstd)
+set(kvilt_postgres_files libpq-fe.h pq)
 set(kvilt_etcd_files protozero/pbf_reader.hpp grpc gpr)
 set(kvilt_redis_files hiredis/read.h hiredis ssl crypto)
 set(kvilt_lz4_debian liblz4-dev)
 set(kvilt_zstd_debian libzstd-dev)
+set(kvilt_postgres_debian libpq-dev)
 set(kvilt_etcd_debian "libgrpc-dev libprotozero-dev")
 set(kvilt_redis_debian "libhiredis-dev libssl-dev")
 ]=])

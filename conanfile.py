@@ -22,7 +22,7 @@ class KviltConan(ConanFile):
     topics = ("key-value", "database", "lsm", "header-only")
     package_type = "header-library"
     settings = "os", "arch", "compiler", "build_type"
-    options = {f"with_{component}": [True, False] for component in ("lz4", "zstd", "etcd", "redis")}
+    options = {f"with_{component}": [True, False] for component in ("lz4", "zstd", "postgres", "etcd", "redis")}
     default_options = {option: False for option in options}
     no_copy_source = True
 
@@ -46,6 +46,8 @@ class KviltConan(ConanFile):
             self.requires("lz4/1.9.4")
         if self.options.with_zstd:
             self.requires("zstd/1.5.5")
+        if self.options.with_postgres:
+            self.requires("libpq/15.5")
         if self.options.with_etcd:
             self.requires("grpc/1.54.3")
             self.requires("protozero/1.7.1")
@@ -84,6 +86,7 @@ class KviltConan(ConanFile):
         libraries = {
             "lz4": ["lz4::lz4"],
             "zstd": ["zstd::zstd"],
+            "postgres": ["libpq::pq"],
             "etcd": ["grpc::grpc++", "protozero::protozero"],
             "redis": ["hiredis::hiredislib", "openssl::ssl"],
         }

@@ -27,5 +27,6 @@ endforeach()
 file(STRINGS ${OUT}/ports/conan/kvilt/config.yml version REGEX "\"")
 string(REGEX MATCH "[0-9.]+[0-9]" version "${version}")
 run(${CONAN} create ports/conan/kvilt/all/conanfile.py --version ${version} ${settings}
-    -o "&:with_lz4=True" -o "&:with_zstd=True" -o "&:with_etcd=True" -o "&:with_redis=True")
+    -o "&:with_lz4=True" -o "&:with_zstd=True" -o "&:with_postgres=True" -o "&:with_etcd=True"
+    -o "&:with_redis=True")
 run(${CONAN} export ${root}) # the same recipe, without an archive

@@ -86,9 +86,10 @@ Or link kvilt::compiled instead. Your project then builds kvilt's cold code once
 
   target_link_libraries(main PRIVATE kvilt::compiled)
 
-Compressed tables, and stores on etcd and Redis, need a component each, which the feature of that name brings:
+Compression, PostgreSQL, etcd and Redis need a component each, which the feature of that name brings:
 
+  find_package(PostgreSQL REQUIRED) # only for postgres
   find_package(gRPC CONFIG REQUIRED) # only for etcd
-  find_package(kvilt CONFIG REQUIRED COMPONENTS lz4 zstd etcd redis)
-  target_link_libraries(main PRIVATE kvilt::lz4 kvilt::zstd kvilt::etcd kvilt::redis)
+  find_package(kvilt CONFIG REQUIRED COMPONENTS lz4 zstd postgres etcd redis)
+  target_link_libraries(main PRIVATE kvilt::lz4 kvilt::zstd kvilt::postgres kvilt::etcd kvilt::redis)
 ]=])

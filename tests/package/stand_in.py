@@ -7,7 +7,8 @@ class StandInConan(ConanFile):
     default_options = {"header_only": True}
 
     def package_info(self):
-        component = {"boost": "headers", "grpc": "grpc++", "hiredis": "hiredislib", "openssl": "ssl"}.get(self.name)
+        components = {"boost": "headers", "grpc": "grpc++", "hiredis": "hiredislib", "libpq": "pq", "openssl": "ssl"}
+        component = components.get(self.name)
         info = self.cpp_info.components[component] if component else self.cpp_info
         info.includedirs = []
         if self.name == "boost":

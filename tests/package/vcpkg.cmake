@@ -23,7 +23,7 @@ string(REGEX REPLACE " *REPO ([^/]+)/(.*)" "\\1-\\2" repository "${repository}")
 file(MAKE_DIRECTORY ${OUT}/downloads)
 file(COPY_FILE ${OUT}/kvilt.tar.gz ${OUT}/downloads/${repository}-v${version}.tar.gz)
 
-foreach(library boost-hana xxhash lz4 zstd grpc protozero hiredis openssl)
+foreach(library boost-hana xxhash lz4 zstd libpq grpc protozero hiredis openssl)
     file(WRITE ${OUT}/system/${library}/vcpkg.json "{\"name\": \"${library}\", \"version\": \"0\"}")
     file(WRITE ${OUT}/system/${library}/portfile.cmake "set(VCPKG_POLICY_EMPTY_PACKAGE enabled)")
 endforeach()
@@ -32,7 +32,7 @@ set(triplet x64-linux)
 if(CMAKE_HOST_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
     set(triplet arm64-linux)
 endif()
-execute_process(COMMAND ${VCPKG} install "kvilt[lz4,zstd,etcd,redis]" --triplet ${triplet} --binarysource=clear
+execute_process(COMMAND ${VCPKG} install "kvilt[lz4,zstd,postgres,etcd,redis]" --triplet ${triplet} --binarysource=clear
     --overlay-ports=ports/vcpkg --overlay-ports=system --downloads-root=downloads --x-buildtrees-root=buildtrees
     --x-packages-root=packages --x-install-root=installed
     WORKING_DIRECTORY ${OUT} OUTPUT_VARIABLE output ERROR_VARIABLE output RESULT_VARIABLE code)

@@ -11,6 +11,9 @@
 #ifdef WITH_ZSTD
 #include <kvilt/table/compression_zstd.hpp>
 #endif
+#ifdef WITH_POSTGRES
+#include <kvilt/postgres.hpp>
+#endif
 #ifdef WITH_ETCD
 #include <grpc/grpc.h>
 #include <protozero/varint.hpp>
@@ -28,6 +31,9 @@ int main() {
 #endif
 #ifdef WITH_ZSTD
     well = well && kvilt::compression::Zstd::compress("value", packed);
+#endif
+#ifdef WITH_POSTGRES
+    well = well && PQlibVersion() >= 14'00'00;
 #endif
 #ifdef WITH_ETCD
     well = well && grpc_version_string() != nullptr && protozero::length_of_varint(300) == 2;

@@ -1,0 +1,122 @@
+// One request to PostgreSQL: its time limit, its connection and its retries.
+#pragma once
+
+#include <kvilt/detail/remote/postgres/connector.hpp>
+#include <kvilt/detail/remote/postgres/pool.hpp>
+
+#include <algorithm>
+#include <atomic>
+#include <ctime>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+
+namespace kvilt::remote::postgres {
+
+// The state that all calls share. Thread-safe.
+struct Client {
+    Connector connector;
+    Pool pool;
+    const Timeout call_time_max;
+    std::atomic<std::uint64_t> requests = 0;
+    std::atomic<std::uint64_t> retries = 0;
+    std::atomic<std::uint64_t> errors = 0;
+    std::atomic<std::uint64_t> time_us = 0;
+
+    const Statements& sql() const noexcept { return connector.sql(); }
+};
+
+class Call {
+public:
+    Call(Client& client, const char* operation)
+        : client_(client), operation_(operation), limit_(client.call_time_max) {}
+
+    // Adds the call to the statistics.
+    template <class T>
+    Result<T> counted(Result<T> result) const {
+        const auto took = TimeLimit::Clock::now() - (limit_.end() - client_.call_time_max);
+        client_.requests.fetch_add(1, std::memory_order_relaxed);
+        client_.time_us.fetch_add(to_us(Duration(took)), std::memory_order_relaxed);
+        if (!result) client_.errors.fetch_add(1, std::memory_order_relaxed);
+        return result;
+    }
+
+    Result<void> take_slot(bool is_snapshot) {
+        KVILT_TRY_ASSIGN(taken, client_.pool.take(is_snapshot, limit_));
+        slot.emplace(std::move(taken));
+        return {};
+    }
+
+    // Gives the slot a connection that is outside any transaction. An established store waits for a failover, whereas
+    // open() waits only for hosts that are silent.
+    Result<void> connect(bool is_opening = false) {
+        if (slot->connection != nullptr && !slot->connection->end_transaction()) disconnect();
+        for (std::chrono::seconds patience(2); slot->connection == nullptr; patience = std::min(2 * patience, 64s)) {
+            auto made = client_.connector.connect(limit_, patience);
+            if (made) {
+                slot->connection = std::move(*made);
+                break;
+            }
+            const Error& error = made.error();
+            const bool may_change =
+                is_opening ? error.os_code == ETIMEDOUT : error == Errc::unavailable || error == Errc::read_only;
+            if (!may_change) return std::unexpected(error);
+            KVILT_TRY(pause(error.subject));
+        }
+        return {};
+    }
+
+    void disconnect() {
+        slot->connection.reset();
+        client_.pool.close_idle();
+    }
+
+    // Requires a connection. Closes it if it is of no further use.
+    Reply run(std::span<const Statement> script) {
+        Reply reply = slot->connection->run(script, limit_);
+        if (needs_new_connection(reply)) disconnect();
+        return reply;
+    }
+
+    // Runs a script that may safely run more than once.
+    Result<Rows> run_until_done(std::span<const Statement> script) {
+        for (;;) {
+            KVILT_TRY(connect());
+            Reply reply = run(script);
+            if (reply.ok() && !reply.unreplicated) return std::move(reply.rows);
+            KVILT_TRY(pause_after(reply));
+        }
+    }
+
+    // Waits before the next attempt. Fails if there is no time left for one, or if it would be rejected again.
+    Result<void> pause_after(const Reply& reply) {
+        if (reply.ok()) return pause("the wait for the synchronous standby was cancelled");
+        if (is_transient(reply)) return pause(reply.message);
+        return rejection(operation_, reply);
+    }
+
+    std::optional<Pool::Slot> slot{};
+
+private:
+    // The first retry is immediate. Later ones back off from 1 ms to 250 ms, with jitter.
+    Result<void> pause(const std::string& why) {
+        const std::chrono::microseconds wait(pause_us_ / 2 + (pause_us_ == 0 ? 0 : random_id() % (pause_us_ / 2)));
+        if (limit_.left() <= wait)
+            return failure(Errc::unavailable, operation_,
+                           "no primary completed the request within " + std::to_string(client_.call_time_max.count()) +
+                               " ms: " + why);
+        client_.retries.fetch_add(1, std::memory_order_relaxed);
+        const std::timespec time{0, static_cast<long>(wait.count()) * 1'000};
+        ::nanosleep(&time, nullptr);
+        pause_us_ = std::clamp<std::uint64_t>(2 * pause_us_, 1'000, 250'000);
+        return {};
+    }
+
+    Client& client_;
+    const char* operation_;
+    const TimeLimit limit_;
+    std::uint64_t pause_us_ = 0;
+};
+
+} // namespace kvilt::remote::postgres

@@ -1,0 +1,59 @@
+// Classifies PostgreSQL's errors: whether a request can be retried, and which error the caller gets.
+#pragma once
+
+#include <kvilt/detail/remote/postgres/connection.hpp>
+
+#include <cerrno>
+#include <string>
+
+namespace kvilt::remote::postgres {
+
+// Whether the connection leads to a server that is gone, is shutting down or has become a standby.
+inline bool needs_new_connection(const Reply& reply) noexcept {
+    return reply.lost || reply.state == "25006" || reply.state.starts_with("08") || reply.state.starts_with("57P");
+}
+
+// Class 40 has serialization failures and deadlocks, and 55P03 is the server's lock_timeout.
+inline bool is_transient(const Reply& reply) noexcept {
+    return needs_new_connection(reply) || reply.state.starts_with("40") || reply.state == "55P03";
+}
+
+struct ServerError {
+    Bytes state; // the beginning of a SQLSTATE
+    Errc code;
+    const char* advice;
+    int os_code = 0;
+};
+
+inline constexpr const char* pooler_advice =
+    "a connection pooler has switched sessions: connect directly, or set PgBouncer's pool_mode to session";
+
+inline constexpr ServerError server_errors[] = {
+    {"42501", Errc::io,
+     "this user lacks a permission: GRANT it SELECT, INSERT, UPDATE and DELETE on the store's table and its $commits "
+     "table, and CREATE on the schema for the first open()",
+     EACCES},
+    {"3F000", Errc::invalid_option, "create the schema of .table first"},
+    {"42P01", Errc::io, "the store's table was dropped or renamed"},
+    {"26000", Errc::incompatible, pooler_advice},
+    {"42P05", Errc::incompatible, pooler_advice},
+    {"53100", Errc::full, "the server's disk is full"},
+    {"53200", Errc::full, "the server is out of memory, or max_locks_per_transaction is too low"},
+    {"54", Errc::invalid_argument, "the request exceeds a limit of the server"},
+    {"57014", Errc::unavailable,
+     "the request was cancelled, or waited for a lock or ran for too long: raise .call_time_max, or erase smaller "
+     "ranges"},
+    {"XX001", Errc::corruption, "the server's data is damaged"},
+    {"XX002", Errc::corruption, "an index on the server is damaged: REINDEX it"},
+};
+
+// Builds the error for a script that had no effect. It is Errc::unavailable if a retry may succeed.
+[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> rejection(const char* operation, const Reply& reply) {
+    if (is_transient(reply)) return failure(Errc::unavailable, operation, reply.message);
+    for (const ServerError& known : server_errors)
+        if (reply.state.starts_with(known.state))
+            return failure(known.code, operation, std::string(known.advice) + ": " + reply.message, known.os_code);
+    return failure(Errc::io, operation, "the server rejected the request: " + reply.message);
+}
+
+} // namespace kvilt::remote::postgres
