@@ -52,10 +52,10 @@ void test_bytes(Suite& suite) {
         store.erase("").value();
         CHECK(!store.get("").value());
     });
-    suite.test(covers<put>, "a value may have a mebibyte, and a key 64 kibibytes", [](auto& store) {
+    suite.test(covers<put>, "a value may have a mebibyte, and a key all that is allowed", [&](auto& store) {
         std::string value(std::size_t{1} << 20, 'a');
         for (std::size_t n = 0; n < value.size(); n += 1'000) value[n] = static_cast<char>(n / 1'000);
-        const std::string key(kvilt::key_bytes_max, 'k');
+        const std::string key(suite.key_bytes_max, 'k');
         store.put(key, value).value();
         CHECK(store.get(key).value() == value);
         overwrite(store, key, "small");

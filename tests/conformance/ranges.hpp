@@ -115,6 +115,11 @@ void test_cursors(Suite& suite) {
     });
     suite.test(covers<scan, Needs::a_store, Capability::embedded>, "a range is measured and compacted",
                [](auto& store) {
+                   const auto& backend = kvilt::detail::BackendAccess::backend(store);
+                   if (kvilt::detail::actual_capabilities(backend).has(Capability::remote)) {
+                       CHECK(fails(store.approximate_size(), kvilt::Errc::invalid_argument));
+                       return;
+                   }
                    fill(store, 100, [](int) { return std::string(100, 'v'); });
                    const kvilt::Range some = kvilt::range(numbered(20), numbered(40));
                    CHECK(store.approximate_size(some).value() >= 20 * 100);

@@ -84,6 +84,8 @@ public:
     std::function<void()> wait = [] { std::this_thread::sleep_for(std::chrono::milliseconds(1)); };
     // Returns the number of syncs so far. Empty if they cannot be observed.
     std::function<std::uint64_t()> syncs{};
+    // The longest key that the store accepts.
+    std::size_t key_bytes_max = kvilt::key_bytes_max;
 
     static constexpr bool has(Capability capability) { return F::provides.has(capability); }
     static constexpr bool has(Needs need) { return need == Needs::threads ? F::thread_safe : F::is_store; }

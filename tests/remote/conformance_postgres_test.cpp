@@ -1,0 +1,49 @@
+// The tests that every server with PostgreSQL's protocol must pass. KVILT_POSTGRES_URI selects the server, and
+// KVILT_RACES the number of races of each kind.
+#include <kvilt/database.hpp>
+#include <kvilt/postgres.hpp>
+#include <kvilt/testing/laws/driver.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../compositions/collections/transactions_of_threads.hpp"
+#include "../conformance/conformance.hpp"
+#include "../from_environment.hpp"
+#include "postgres/postgres_servers.hpp"
+
+using namespace kvilt;
+using namespace conformance;
+
+namespace {
+
+remote::Postgres::Options new_store() {
+    return {.uri = postgres_uri(), .table = new_table(), .call_time_max = patience};
+}
+
+template <class Store>
+void test_on_postgres(const char* row) {
+    Suite<OfStore<Store>> suite(row, [] { return Store(remote::Postgres::open(new_store()).value()); });
+    suite.key_bytes_max = remote::postgres::key_bytes_max;
+    test_all(suite);
+}
+
+} // namespace
+
+TEST_CASE("a store on PostgreSQL passes the conformance suite") {
+    if (has_postgres_uri()) test_on_postgres<remote::Postgres>("`remote::Postgres`");
+}
+
+TEST_CASE("a Database on PostgreSQL passes the conformance suite") {
+    if (has_postgres_uri()) test_on_postgres<Database>("`Database`");
+}
+
+TEST_CASE("the driver for PostgreSQL has no write skew or phantom, and keeps its other promises") {
+    if (!has_postgres_uri()) return;
+    CHECK(laws::check_driver<remote::postgres::Driver>(new_store, {.races = from_environment("KVILT_RACES", 50)}) ==
+          "");
+}
+
+TEST_CASE("concurrent transactions on PostgreSQL are serializable") {
+    if (!has_postgres_uri()) return;
+    CHECK(transactions::play(remote::Postgres::open(new_store()).value(), transactions::run_count(5)) == "");
+}

@@ -1,0 +1,111 @@
+// Stops a commit on PostgreSQL after it has checked its guards, and shows what other clients can do meanwhile.
+#include <kvilt/map.hpp>
+#include <kvilt/postgres.hpp>
+#include <kvilt/testing/laws/driver.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../from_environment.hpp"
+#include "postgres_servers.hpp"
+#include <future>
+
+using namespace kvilt;
+using remote::Postgres;
+
+namespace {
+
+// Holds the row of the key "\xff\xff", which a commit writes last.
+class Roadblock {
+public:
+    explicit Roadblock(const std::string& table) {
+        session_.run("BEGIN; SELECT 1 FROM " + table + " WHERE k = '\\xffff' FOR UPDATE");
+    }
+    static bool wait_for(int waiters) {
+        return wait_until([&] {
+            return shared_postgres().sql("SELECT count(*) FROM pg_locks WHERE NOT granted") == std::to_string(waiters);
+        });
+    }
+    void lift() const { session_.run("ROLLBACK"); }
+
+private:
+    SqlSession session_{shared_postgres().uri()};
+};
+
+template <class Run>
+auto in_background(Run run) {
+    return std::async(std::launch::async, run);
+}
+
+} // namespace
+
+// At SERIALIZABLE, PostgreSQL lets the second write commit first, and a snapshot taken then sees it without the first.
+// This is the read-only anomaly of https://wiki.postgresql.org/wiki/SSI#Read_Only_Transactions
+TEST_CASE("on PostgreSQL, a write waits for a commit that has read its key or range") {
+    if (!PostgresServers::installed()) return;
+    const Postgres::Options options{.uri = shared_postgres().uri(), .table = new_table(), .call_time_max = patience};
+    Postgres store = Postgres::open(options).value();
+    auto read = Map<int, int>::open(store, "read").value();
+    auto other = Map<int, int>::open(store, "other").value();
+    store.put("\xff\xff", "").value();
+    read.put(1, 0).value();
+
+    std::function<void(Transaction<Postgres>&)> look;
+    std::function<Result<void>()> change = [&] { return read.put(2, 1); };
+    SUBCASE("a present key") {
+        look = [&](auto& t) { (void)t.in(read).get(1).value(); };
+        change = [&] { return read.put(1, 1); };
+    }
+    SUBCASE("an absent key") {
+        look = [&](auto& t) { (void)t.in(read).get(2).value(); };
+    }
+    SUBCASE("a range") {
+        look = [&](auto& t) { (void)t.in(read).count().value(); };
+    }
+    SUBCASE("a fence") {
+        look = [&](auto& t) { t.in(read).put(3, 0).value(); };
+        change = [&]() -> Result<void> {
+            Postgres second = Postgres::open(options).value();
+            KVILT_TRY(drop_map(second, "read"));
+            return {};
+        };
+    }
+
+    const Roadblock block(options.table);
+    auto first = in_background([&] { return transact(store, [&](auto& t) { look(t), t.put("\xff\xff", "done"); }); });
+    CHECK(Roadblock::wait_for(1));
+    other.put(2, 1).value();
+    auto second = in_background([&] { return change().has_value() && store.get("\xff\xff").value() == "done"; });
+    CHECK(Roadblock::wait_for(2));
+    block.lift();
+    first.get().value();
+    CHECK(second.get());
+}
+
+TEST_CASE("a commit that is stuck behind another program's lock in PostgreSQL fails with a known outcome") {
+    if (!PostgresServers::installed()) return;
+    Postgres::Options options{.uri = shared_postgres().uri(), .table = new_table(), .call_time_max = patience};
+    Postgres::open(options).value().put("\xff\xff", "old").value();
+    options.call_time_max = 6s;
+    Postgres store = Postgres::open(options).value();
+    const Roadblock block(options.table);
+    const Error error = store.put("\xff\xff", "new").error();
+    CHECK(error == Errc::unavailable);
+    CHECK(error.subject.contains("lock"));
+    block.lift();
+    CHECK(store.get("\xff\xff").value() == "old");
+}
+
+// PostgreSQL's own SERIALIZABLE level does not keep the commit order, which is why it does not get these statements.
+TEST_CASE("the statements for CockroachDB have no write skew or phantom on PostgreSQL") {
+    if (!PostgresServers::installed()) return;
+    shared_postgres().sql("CREATE SCHEMA disguise; CREATE FUNCTION disguise.version() RETURNS text LANGUAGE sql AS "
+                          "$$SELECT 'CockroachDB'$$");
+    const auto new_store = [] {
+        return Postgres::Options{.uri = shared_postgres().uri() + "?options=-csearch_path%3Ddisguise,pg_catalog",
+                                 .table = new_table(),
+                                 .call_time_max = patience};
+    };
+    const laws::DriverTest test{.races = from_environment("KVILT_RACES", 20), .commit_order = false};
+    CHECK(laws::check_driver<remote::postgres::Driver>(new_store, test) == "");
+}

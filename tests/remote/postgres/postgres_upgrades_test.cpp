@@ -1,0 +1,34 @@
+// The round-trip budgets on PostgreSQL, and two versions of a program that share a table there.
+#include <kvilt/postgres.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../round_trips.hpp"
+#include "../shared_upgrades.hpp"
+#include "postgres_servers.hpp"
+
+using namespace kvilt;
+
+namespace {
+
+auto new_clients() {
+    return [prefix = new_table()](const std::string& name) {
+        return remote::Postgres::open({.uri = postgres_uri(), .table = prefix + "_" + name, .call_time_max = patience})
+            .value();
+    };
+}
+
+} // namespace
+
+TEST_CASE("work on many rows takes few requests to PostgreSQL") {
+    if (!has_postgres_uri()) return;
+    check_round_trips(new_clients(), [](const auto& backend) { return backend.stats().requests; });
+}
+
+TEST_CASE("an upgrade on PostgreSQL survives older programs, writers and the death of its owner") {
+    if (has_postgres_uri()) check_shared_upgrades(new_clients());
+}
+
+TEST_CASE("two program versions sharing one PostgreSQL lose no field and corrupt no index") {
+    if (has_postgres_uri()) check_shared_upgrade_stories(new_clients());
+}
