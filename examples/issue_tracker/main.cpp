@@ -22,7 +22,7 @@ void report_error(const httplib::Request&, httplib::Response& response, const st
 } // namespace
 
 int main(int count, char** words) try {
-    if (count != 4) throw std::invalid_argument("usage: issue_tracker DIRECTORY BACKUPS PORT (0 picks a free port)");
+    if (count != 4) throw std::invalid_argument("usage: issue_tracker STORE BACKUPS PORT (0 picks a free port)");
     Tracker tracker(words[1], words[2]);
     httplib::Server server;
     server.set_exception_handler(report_error).set_payload_max_length(1 << 20);

@@ -3,10 +3,10 @@
 
 #include <kvilt/backup.hpp>
 #include <kvilt/changes.hpp>
-#include <kvilt/database.hpp>
 #include <kvilt/monitoring.hpp>
 #include <kvilt/table.hpp>
 
+#include "store.hpp"
 #include <cctype>
 
 namespace {
@@ -68,10 +68,6 @@ std::string from_hex(const std::string& text) {
     return bytes;
 }
 
-kvilt::Database open_database(const std::string& directory) {
-    return kvilt::Database::open(directory, {.sync_every_write = true, .change_feed = true, .metrics = true}).value();
-}
-
 } // namespace
 
 struct Tracker::Tables {
@@ -80,8 +76,8 @@ struct Tracker::Tables {
     Issues issues = Issues::open(db, "issues", kvilt::migration<1>(split_labels)).value();
 };
 
-Tracker::Tracker(const std::string& directory, const std::string& backups)
-    : tables_(new Tables{open_database(directory), backups}) {}
+Tracker::Tracker(const std::string& where, const std::string& backups)
+    : tables_(new Tables{open_database(where), backups}) {}
 
 Tracker::~Tracker() = default;
 

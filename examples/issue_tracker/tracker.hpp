@@ -51,7 +51,7 @@ struct Updates {
 // Thread-safe. Errors are thrown as kvilt::Exception, and an empty optional means that there is no such issue.
 class Tracker {
 public:
-    Tracker(const std::string& directory, const std::string& backups);
+    Tracker(const std::string& where, const std::string& backups);
     ~Tracker();
 
     Issue create(const Edit& edit);

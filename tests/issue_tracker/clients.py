@@ -1,17 +1,20 @@
 """Tests examples/issue_tracker over loopback: its migration, bad requests, concurrent clients, kill -9, backups,
 metrics and the stream of changes.
 
-clients.py <the issue tracker> <its first release> <a program that restores a backup>
+clients.py <the issue tracker> <its first release> <a program that restores a backup> [--store URI] [--refuses FEATURES]
+
+The store is a new directory unless --store names an empty one elsewhere. It must either pass the checks of changes,
+backups and metrics, or be listed as refusing them.
 
 KVILT_KILLS sets the number of kills (default 3).
 """
 
+import argparse
 import http.client
 import itertools
 import json
 import os
 import subprocess
-import sys
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -26,8 +29,8 @@ def need(holds, what):
 
 
 class Server:
-    def __init__(self, program, directory):
-        command = [program, directory, directory + ".backups", "0"]
+    def __init__(self, program, directory, store=None):
+        command = [program, store or directory, directory + ".backups", "0"]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         line = self.process.stdout.readline()
         need(line.startswith("listening"), "the server did not start")
@@ -155,6 +158,11 @@ def check_metrics(server):
     need(gets() > before, "the metrics count reads")
 
 
+def check_refusal(server, feature):
+    status, text = server.call("POST" if feature == "backups" else "GET", f"/{feature}")
+    need(status == 400 and b"the database wraps" in text, f"/{feature} must be refused, but gives {status} {text}")
+
+
 def check_backup(program, restore, directory, number, acknowledged):
     """Restores a backup that was made under load."""
     restored = f"{directory}.restored{number}"
@@ -195,7 +203,7 @@ def run_client(server, seen, number, enough):
         enough.release(CLIENTS)  # never leave the main thread waiting
 
 
-def kill_under_load(server, seen):
+def kill_under_load(server, seen, backs_up):
     """Makes a backup just before the kill. Returns its number and the issues that it must have."""
     enough = threading.Semaphore(0)
     server.killed = False
@@ -205,7 +213,7 @@ def kill_under_load(server, seen):
             for _ in clients:
                 enough.acquire()
             acknowledged = dict(seen.issues)
-            number = server.ok("POST", "/backups")
+            number = server.ok("POST", "/backups") if backs_up else None
         finally:
             server.killed = True
             server.process.kill()
@@ -228,30 +236,43 @@ def check_recovered(server, seen, kills):
 
 
 def main():
-    program, first_release, restore = sys.argv[1:]
+    parser = argparse.ArgumentParser()
+    for name in ["program", "first_release", "restore", "--store"]:
+        parser.add_argument(name)
+    parser.add_argument("--refuses", nargs="+", choices=["changes", "backups", "metrics"], default=[])
+    given = parser.parse_args()
+    program, store, refuses = given.program, given.store, given.refuses
     sources = (Path(__file__).parents[2] / "examples/issue_tracker").glob("*.[ch]pp")
+    sources = [source for source in sources if source.name == "on_disk.cpp" or not source.name.startswith("on_")]
     need(sum(len(source.read_text().splitlines()) for source in sources) <= 400, "the example exceeds 400 lines")
     kills = int(os.environ.get("KVILT_KILLS", 3))
     seen = Acknowledged()
     with tempfile.TemporaryDirectory() as place:
         directory = os.path.join(place, "issues")
-        subprocess.run([first_release, directory], check=True)
-        with Server(program, directory) as server:
+        subprocess.run([given.first_release, store or directory], check=True)
+        with Server(program, directory, store) as server:
             check_migration(server)
             check_bad_requests(server)
             server.ok("DELETE", "/issues/41")
             seen.ids += [3, 7, 40, 41]
-            check_metrics(server)
-            mirror = Mirror(server)
-            check_bad_positions(server, mirror.position)
+            for feature in refuses:
+                check_refusal(server, feature)
+            if "metrics" not in refuses:
+                check_metrics(server)
+            mirror = None if "changes" in refuses else Mirror(server)
+            if mirror:
+                check_bad_positions(server, mirror.position)
         for done in range(kills + 1):
-            with Server(program, directory) as server:
+            with Server(program, directory, store) as server:
                 check_recovered(server, seen, done)
-                mirror.check(server)
-                if done < kills:
-                    number, acknowledged = kill_under_load(server, seen)
+                if mirror:
+                    mirror.check(server)
+                if done == kills:
+                    break
+                number, acknowledged = kill_under_load(server, seen, "backups" not in refuses)
+                if "backups" not in refuses:
                     need(number == done + 1, "backups are numbered consecutively")
-                    check_backup(program, restore, directory, number, acknowledged)
+                    check_backup(program, given.restore, directory, number, acknowledged)
     print(f"{len(seen.ids)} ids and {len(seen.votes)} votes survived {kills} kills")
 
 

@@ -1,6 +1,7 @@
 // Writes a store as the first release of examples/issue_tracker did: with its own ids, and with labels in one string.
-#include <kvilt/database.hpp>
 #include <kvilt/table.hpp>
+
+#include "../../examples/issue_tracker/store.hpp"
 
 struct Issue {
     std::uint64_t id = 0;
@@ -11,7 +12,7 @@ struct Issue {
 
 int main(int count, char** words) {
     if (count != 2) return 2;
-    auto db = kvilt::Database::open(words[1]).value();
+    auto db = open_database(words[1]);
     auto issues = kvilt::Table<Issue, kvilt::PrimaryKey<&Issue::id>>::open(db, "issues").value();
     issues.put({3, "Crash, then another crash", "bug,ui", false}).value();
     issues.put({7, "Crashes on start", "bug", true}).value();
