@@ -105,7 +105,10 @@ nav:
           - Operating a ring: guides/replication.md
           - Slow and hung disks: guides/slow_disks.md
           - Conflict resolution: guides/conflict_resolution.md
+      - Remote stores:
+          - PostgreSQL: guides/postgres.md
           - etcd and Redis: guides/etcd_and_redis.md
+          - Add another server: guides/drivers.md
       - Coming from another store:
           - RocksDB and LevelDB: guides/from_rocksdb.md
           - Run LevelDB programs unchanged: guides/leveldb.md
