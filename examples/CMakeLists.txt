@@ -31,13 +31,34 @@ foreach(source IN LISTS sources)
     cmake_path(GET source STEM name)
     list(APPEND programs ${name}=${source}=)
 endforeach()
-list(APPEND programs settings_on_three_disks=applications/settings.cpp=ON_THREE_DISKS)
+list(APPEND programs settings_on_three_disks=applications/settings.cpp=ON_THREE_DISKS
+    move_a_store_on_mirrored=operations/move_a_store.cpp=ON_MIRRORED)
+
+# kvilt_bank_on(<store> <header> <expression>): adds the README's program, with only the line that opens the store
+# replaced.
+function(kvilt_bank_on store header expression)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS first_program.cpp)
+    file(READ first_program.cpp original)
+    string(REGEX REPLACE "[^\n]* bank = [^\n]*::open[^\n]*" "kvilt::Database bank = ${expression}.value();" text
+        "${original}")
+    if(text STREQUAL original)
+        message(FATAL_ERROR "first_program.cpp has no line that opens the store `bank`")
+    endif()
+    file(CONFIGURE OUTPUT first_program_on_${store}.cpp CONTENT "#include <@header@>\n@text@" @ONLY)
+    file(RELATIVE_PATH source ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR}/first_program_on_${store}.cpp)
+    string(TOUPPER ON_${store} definition)
+    set(programs ${programs} first_program_on_${store}=${source}=${definition} PARENT_SCOPE)
+endfunction()
+
+kvilt_bank_on(mirrored kvilt/ring/presets.hpp [[kvilt::presets::Mirrored::open("bank",
+    {.partition = {.nodes = {{.directory = "disk1"}, {.directory = "disk2"}, {.directory = "disk3"}}}})]])
 if(TARGET kvilt::etcd)
     list(APPEND programs settings_on_etcd=applications/settings.cpp=ON_ETCD
         leader_on_etcd=applications/leader.cpp=ON_ETCD)
 endif()
 if(TARGET kvilt::postgres)
     list(APPEND programs move_a_store_on_postgres=operations/move_a_store.cpp=ON_POSTGRES)
+    kvilt_bank_on(postgres kvilt/postgres.hpp [[kvilt::remote::Postgres::open("postgresql://")]])
 endif()
 
 if(KVILT_TESTS_TOGETHER)
@@ -88,23 +109,15 @@ if(TARGET kvilt::postgres)
     target_compile_features(with_postgres PRIVATE cxx_std_23)
     target_link_libraries(with_postgres PRIVATE kvilt::postgres kvilt_warnings)
     kvilt_postgres_test(example_move_a_store_on_postgres example $<TARGET_FILE:example_move_a_store_on_postgres>)
-
-    # The README's program, with only the line that opens the store replaced.
-    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS first_program.cpp)
-    file(READ first_program.cpp original)
-    string(REGEX REPLACE "[^\n]* bank = [^\n]*::open[^\n]*"
-        "kvilt::Database bank = kvilt::remote::Postgres::open(\"postgresql://\").value();" text "${original}")
-    if(text STREQUAL original)
-        message(FATAL_ERROR "first_program.cpp has no line that opens the store `bank`")
-    endif()
-    file(CONFIGURE OUTPUT first_program_on_postgres.cpp CONTENT "#include <kvilt/postgres.hpp>\n@text@" @ONLY)
-    add_executable(example_first_program_on_postgres ${CMAKE_CURRENT_BINARY_DIR}/first_program_on_postgres.cpp)
-    target_link_libraries(example_first_program_on_postgres PRIVATE ${kvilt_for_examples} kvilt::postgres
-        kvilt_warnings)
     kvilt_postgres_test(example_first_program_on_postgres example $<TARGET_FILE:example_first_program_on_postgres>)
-    set_tests_properties(example_first_program_on_postgres PROPERTIES PASS_REGULAR_EXPRESSION "^ann 100\nbob 97\n$")
-    add_dependencies(examples with_postgres example_first_program_on_postgres)
+    add_dependencies(examples with_postgres)
 endif()
+
+foreach(name IN ITEMS first_program first_program_on_mirrored first_program_on_postgres)
+    if(TEST example_${name})
+        set_tests_properties(example_${name} PROPERTIES PASS_REGULAR_EXPRESSION "^ann 100\nbob 97\n$")
+    endif()
+endforeach()
 
 file(GLOB sources CONFIGURE_DEPENDS store_in_one_file/*.cpp)
 kvilt_example(store_in_one_file example ${sources})

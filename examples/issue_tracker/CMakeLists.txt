@@ -45,6 +45,7 @@ function(kvilt_issue_tracker name opener)
 endfunction()
 
 kvilt_issue_tracker(issue_tracker on_disk.cpp)
+kvilt_issue_tracker(issue_tracker_on_mirrored on_mirrored.cpp OPTIONS --refuses changes)
 if(TARGET kvilt::postgres)
     kvilt_issue_tracker(issue_tracker_on_postgres on_postgres.cpp LIBRARIES kvilt::postgres UNDER with_postgres
         OPTIONS --store postgresql:// --refuses changes backups metrics)

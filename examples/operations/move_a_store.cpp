@@ -16,6 +16,13 @@ using namespace std::chrono_literals;
 // The host, user and database come from PGHOST, PGUSER and PGDATABASE.
 kvilt::Database open_new_shop() { return kvilt::remote::Postgres::open("postgresql://").value(); }
 
+#elif defined(ON_MIRRORED)
+#include <kvilt/ring/presets.hpp>
+
+const kvilt::presets::Mirrored::Options three_disks{
+    .partition = {.nodes = {{.directory = "disk1"}, {.directory = "disk2"}, {.directory = "disk3"}}}};
+kvilt::Database open_new_shop() { return kvilt::presets::Mirrored::open("new shop", three_disks).value(); }
+
 #else
 
 using Shards = kvilt::assemble<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>,
@@ -41,8 +48,8 @@ void sell(Sales& sales, std::uint64_t number) {
 }
 
 int main() {
-    std::filesystem::remove_all("old shop");
-    std::filesystem::remove_all("new shop");
+    for (const char* left_over : {"old shop", "new shop", "disk1", "disk2", "disk3"})
+        std::filesystem::remove_all(left_over);
     kvilt::Database old_shop = kvilt::Database::open("old shop", {.change_feed = true}).value();
     kvilt::Database new_shop = open_new_shop();
 

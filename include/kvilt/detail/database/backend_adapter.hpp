@@ -281,7 +281,7 @@ public:
     Result<void> describe_files([[maybe_unused]] engine::StoreFiles& files) override {
         if constexpr (reaches_engines) return EachEngine<B>(backend_).describe_files(files);
         return failure(Errc::invalid_argument, "back up",
-                       "the database wraps a remote store: use the server's own backups, or copy() the store");
+                       "the database wraps a remote store: use copy() or the server's own tool, such as pg_dump");
     }
     Result<void> back_up_nodes([[maybe_unused]] cluster::WriteBackup write) override {
         if constexpr (Provides<B, Capability::replicated> && forwards<Capability::syncs> &&
