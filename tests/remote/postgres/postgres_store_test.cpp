@@ -233,6 +233,23 @@ TEST_CASE("snapshots that exhaust the PostgreSQL pool get an error, and other ca
     }));
 }
 
+TEST_CASE("insert() does not wait for the PostgreSQL connections of transactions, which may be waiting for it") {
+    if (!PostgresServers::installed()) return;
+    for (const std::size_t connections : {2U, 6U}) {
+        Postgres::Options options = new_store();
+        options.connections_max = connections;
+        Postgres store = Postgres::open(options).value();
+        auto pages = Table<Page, PrimaryKey<&Page::id>, AutoIncrement>::open(store, "pages").value();
+        on_threads(12, [&](int) {
+            transact(store, [&](Transaction<Postgres>& t) {
+                t.in(pages).insert({0, "before the snapshot"}).value();
+                t.in(pages).insert({0, "in the snapshot"}).value();
+            }).value();
+        });
+        CHECK(pages.count().value() == 24);
+    }
+}
+
 TEST_CASE("expired rows and idle sessions are deleted from PostgreSQL, and nothing else is") {
     if (!PostgresServers::installed()) return;
     ManualClock clock;

@@ -9,6 +9,7 @@
 #include <kvilt/detail/collections/schema/pause.hpp>
 #include <kvilt/detail/collections/schema/reserved_ids.hpp>
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/brief_scan.hpp>
 
 #include <limits>
 #include <optional>
@@ -245,6 +246,9 @@ private:
         Range above = prefix(table_.rows());
         if (mark_)
             above.from = table_.rows() + *mark_ + "\xff"; // a row's key continues with the high byte of `placed`, 0
+        // Transactions that hold all of a remote store's snapshots may be waiting for this id: see IdRounds.
+        [[maybe_unused]] std::optional<detail::BriefScan> brief;
+        if constexpr (MayBeRemote<Backend> && !InTransaction<Backend>) brief.emplace();
         for (std::size_t shard = 0; shard < collections::shard_count(backend_); ++shard) {
             auto rows = collections::shard_cursor(backend_, shard, above);
             // A remote cursor may have read its first page already, so a step forward is cheaper than a step back.

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
+#include <kvilt/detail/core/brief_scan.hpp>
 #include <kvilt/detail/remote/postgres/committer.hpp>
 #include <kvilt/detail/remote/postgres/sweeper.hpp>
 #include <kvilt/remote/driver.hpp>
@@ -137,7 +138,7 @@ private:
     Result<Rows> read_in(Snapshot& at, Call& call, const Statement& query) {
         const std::lock_guard lock(at.mutex);
         if (!at.is_pinned) {
-            KVILT_TRY(call.take_slot(true));
+            KVILT_TRY(call.take_slot(!detail::BriefScan::is_running()));
             const Statement script[]{client_.sql().begin_snapshot, query};
             KVILT_TRY_ASSIGN(rows, call.run_until_done(script));
             at.is_pinned = true;

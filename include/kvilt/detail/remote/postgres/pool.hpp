@@ -1,7 +1,8 @@
 // A bounded pool of connections, in which nested scans cannot deadlock.
 //
 // A request holds a slot only while it runs, and waits for no other slot meanwhile. A snapshot holds one for as long as
-// the program likes, and the program may take more snapshots before it lets go.
+// the program likes, and the program may take more snapshots before it lets go. A detail::BriefScan counts as a
+// request.
 //
 // Invariants:
 //   1. There are at most `size` slots, each with at most one connection.

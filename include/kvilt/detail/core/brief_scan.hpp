@@ -1,0 +1,24 @@
+// Tells the client of a remote store that a scan needs its connection for no longer than a request would.
+#pragma once
+
+#include <utility>
+
+namespace kvilt::detail {
+
+// While this object exists, its thread must not run user code, and must do nothing else in the store while it has a
+// scan open that it began meanwhile. Such a scan need not wait for the snapshots of other threads to end.
+class BriefScan {
+public:
+    BriefScan() noexcept : was_running_(std::exchange(is_running_, true)) {}
+    BriefScan(const BriefScan&) = delete;
+    BriefScan& operator=(const BriefScan&) = delete;
+    ~BriefScan() { is_running_ = was_running_; }
+
+    static bool is_running() noexcept { return is_running_; }
+
+private:
+    static inline thread_local bool is_running_ = false;
+    bool was_running_;
+};
+
+} // namespace kvilt::detail
