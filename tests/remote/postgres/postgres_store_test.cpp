@@ -250,6 +250,22 @@ TEST_CASE("insert() does not wait for the PostgreSQL connections of transactions
     }
 }
 
+TEST_CASE("a call that PostgreSQL refuses another connection uses one that has become idle") {
+    if (!PostgresServers::installed()) return;
+    const PostgresServers& server = shared_postgres();
+    server.sql("CREATE USER frugal PASSWORD 'word' CONNECTION LIMIT 1; CREATE SCHEMA AUTHORIZATION frugal");
+    Postgres::Options options = new_store();
+    options.credentials = {"frugal", "word"};
+    Postgres store = Postgres::open(options).value();
+    std::future<Result<void>> writer;
+    {
+        const auto held = store.snapshot();
+        writer = std::async(std::launch::async, [&] { return store.put("a", "1"); });
+        CHECK(wait_until([&] { return store.stats().retries != 0; }));
+    }
+    CHECK(writer.get().has_value());
+}
+
 TEST_CASE("expired rows and idle sessions are deleted from PostgreSQL, and nothing else is") {
     if (!PostgresServers::installed()) return;
     ManualClock clock;

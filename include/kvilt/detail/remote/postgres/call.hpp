@@ -63,6 +63,7 @@ public:
                 is_opening ? error.os_code == ETIMEDOUT : error == Errc::unavailable || error == Errc::read_only;
             if (!may_change) return std::unexpected(error);
             KVILT_TRY(pause(error.subject));
+            slot->connection = client_.pool.take_idle(); // the server may have no room for another one
         }
         return {};
     }

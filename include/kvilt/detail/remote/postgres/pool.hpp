@@ -74,11 +74,14 @@ public:
                                ".connections_max");
         }
         Slot slot(*this, claim);
-        if (!idle_.empty()) {
-            slot.connection = std::move(idle_.back());
-            idle_.pop_back();
-        }
+        slot.connection = pop_idle();
         return slot;
+    }
+
+    // Returns a connection for a slot that has none, or null if none is idle.
+    std::unique_ptr<Connection> take_idle() {
+        const std::lock_guard lock(mutex_);
+        return pop_idle();
     }
 
     // After one connection has failed, the others most likely lead to the same dead or demoted server.
@@ -93,6 +96,13 @@ public:
     }
 
 private:
+    std::unique_ptr<Connection> pop_idle() noexcept {
+        if (idle_.empty()) return nullptr;
+        std::unique_ptr<Connection> connection = std::move(idle_.back());
+        idle_.pop_back();
+        return connection;
+    }
+
     std::size_t reserve_of_this_thread() const {
         const auto is_own = [](const Claim& claim) { return claim.is_snapshot && claim.thread.is_current(); };
         const auto depth = static_cast<std::size_t>(std::ranges::count_if(held_, is_own));
