@@ -65,10 +65,12 @@ TEST_CASE("PostgreSQL options that cannot work are rejected immediately") {
 
 // https://github.com/brianc/node-postgres/issues/3013, https://github.com/eduardolat/pgbackweb/issues/3
 TEST_CASE("no error quotes a password, even if libpq takes it for another part of the URI") {
-    for (const char* uri : {"postgresql://ann:p@sesame@127.0.0.1:1/shop", "postgresql://ann:sesame/@127.0.0.1:1/shop",
-                            "postgresql://ann:1/sesame@127.0.0.1:1/shop", "postgresql://ann:%sesame@127.0.0.1:1/shop",
-                            "postgresql://ann:sesame", "postgresql://ann:sesame@[::1/shop", "password=open sesame",
-                            "postgres//ann:sesame@127.0.0.1", "postgresql://ann:sesame@127.0.0.1:1/shop"}) {
+    for (const char* uri :
+         {"postgresql://ann:p@sesame@127.0.0.1:1/shop", "postgresql://ann:sesame/@127.0.0.1:1/shop",
+          "postgresql://ann:1/sesame@127.0.0.1:1/shop", "postgresql://ann:%sesame@127.0.0.1:1/shop",
+          "postgresql://ann:sesame", "postgresql://ann:sesame@[::1/shop", "password=open sesame",
+          "postgres//ann:sesame@127.0.0.1", "postgresql://ann:sesame@127.0.0.1:1/shop", "host= password=sesame",
+          "host=127.0.0.1;Password=sesame", "host=postgresql://ann:sesame@db"}) {
         const std::string message = Postgres::open(uri).error().message();
         CHECK_MESSAGE(!message.contains("sesame"), message);
     }

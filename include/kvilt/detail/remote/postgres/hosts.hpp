@@ -31,8 +31,11 @@ public:
                         {"keepalives_interval", "2"},
                         {"keepalives_count", "3"},
                         {"tcp_user_timeout", "11000"}};
-        for (const PQconninfoOption* one = parsed.get(); one->keyword != nullptr; ++one)
-            if (one->val != nullptr) common[one->keyword] = one->val;
+        for (const PQconninfoOption* one = parsed.get(); one->keyword != nullptr; ++one) {
+            if (one->val == nullptr) continue;
+            if (hides_password(one->keyword, one->val)) return malformed();
+            common[one->keyword] = one->val;
+        }
         if (!options.credentials.user.empty()) common["user"] = options.credentials.user;
         if (!options.credentials.password.empty()) common["password"] = options.credentials.password;
         if (common["port"].find_first_not_of("0123456789,") != std::string::npos) return malformed();
@@ -74,6 +77,13 @@ private:
         uri.remove_prefix(uri.find("//") + 2);
         const std::size_t end_of_user = uri.find_first_of("@/");
         return end_of_user != Bytes::npos && uri.substr(end_of_user + 1).contains('@');
+    }
+
+    // After an empty value or a wrong separator, libpq takes the password for a part of the previous setting.
+    static bool hides_password(Bytes keyword, Bytes value) {
+        if (keyword.ends_with("password")) return false;
+        return value.contains("password=") || value.contains("Password=") ||
+               (value.contains("://") && value.contains('@'));
     }
 
     static std::vector<std::string> split(Bytes list) {
