@@ -9,7 +9,7 @@
 #include <kvilt/detail/collections/schema/pause.hpp>
 #include <kvilt/detail/collections/schema/reserved_ids.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/brief_scan.hpp>
+#include <kvilt/detail/core/process/brief_scan.hpp>
 
 #include <limits>
 #include <optional>

@@ -86,7 +86,8 @@ struct ThreadState {
     cluster::ClientRequest* client_request = nullptr;
     DeferredHook* deferred_hooks = nullptr; // see HookDeferral
     unsigned hook_deferring_locks = 0;
-    bool turned_away = false; // see WriteGate
+    bool turned_away = false;   // see WriteGate
+    bool scans_briefly = false; // see BriefScan
 
 private:
     [[gnu::cold]] KVILT_DECL static ThreadState& find(ThreadState*& found) noexcept;

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/expiring.hpp>
-#include <kvilt/detail/core/brief_scan.hpp>
+#include <kvilt/detail/core/process/brief_scan.hpp>
 #include <kvilt/detail/remote/postgres/committer.hpp>
 #include <kvilt/detail/remote/postgres/sweeper.hpp>
 #include <kvilt/remote/driver.hpp>

@@ -1,6 +1,8 @@
 // Tells the client of a remote store that a scan needs its connection for no longer than a request would.
 #pragma once
 
+#include <kvilt/detail/core/process/process.hpp>
+
 #include <utility>
 
 namespace kvilt::detail {
@@ -9,15 +11,14 @@ namespace kvilt::detail {
 // scan open that it began meanwhile. Such a scan need not wait for the snapshots of other threads to end.
 class BriefScan {
 public:
-    BriefScan() noexcept : was_running_(std::exchange(is_running_, true)) {}
+    BriefScan() noexcept : was_running_(std::exchange(ThreadState::current().scans_briefly, true)) {}
     BriefScan(const BriefScan&) = delete;
     BriefScan& operator=(const BriefScan&) = delete;
-    ~BriefScan() { is_running_ = was_running_; }
+    ~BriefScan() { ThreadState::current().scans_briefly = was_running_; }
 
-    static bool is_running() noexcept { return is_running_; }
+    static bool is_running() noexcept { return ThreadState::current().scans_briefly; }
 
 private:
-    static inline thread_local bool is_running_ = false;
     bool was_running_;
 };
 
