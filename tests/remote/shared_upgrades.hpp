@@ -197,6 +197,14 @@ public:
         CHECK(migrate({}).value() == 100 * total);
     }
 
+    // The index entry of this row exceeds PostgreSQL's limit, but the builder dies before it finds out.
+    void a_dead_index_build_does_not_protect_long_rows() {
+        older_.put({rows, std::string(5'000, 'x')}).value();
+        CHECK_THROWS_AS(static_cast<void>(build({{35, kill()}})), Interruption);
+        upgrade().let_lapse();
+        CHECK(older_.erase(rows).has_value());
+    }
+
     // https://github.com/pingcap/tidb/issues/49773: a builder that had been cut off came back and corrupted the index.
     void a_cancelled_upgrader_commits_nothing() {
         std::uint64_t first_lease_us = 0;
@@ -387,9 +395,10 @@ void check_shared_upgrades(Open open) {
           &Scenarios::an_index_build_survives_several_owners, &Scenarios::a_migration_continues_where_it_stopped,
           &Scenarios::a_dead_migration_blocks_writers_until_its_lease_lapses,
           &Scenarios::a_dead_index_build_gives_way_once_its_lease_lapses,
-          &Scenarios::a_cancelled_upgrader_commits_nothing, &Scenarios::an_upgrader_with_a_wrong_clock_is_not_cancelled,
-          &Scenarios::two_processes_share_one_upgrade, &Scenarios::a_unique_key_that_moves_is_no_duplicate,
-          &Scenarios::a_concurrent_update_reaches_the_index, &Scenarios::an_index_build_keeps_up_with_a_busy_writer,
+          &Scenarios::a_dead_index_build_does_not_protect_long_rows, &Scenarios::a_cancelled_upgrader_commits_nothing,
+          &Scenarios::an_upgrader_with_a_wrong_clock_is_not_cancelled, &Scenarios::two_processes_share_one_upgrade,
+          &Scenarios::a_unique_key_that_moves_is_no_duplicate, &Scenarios::a_concurrent_update_reaches_the_index,
+          &Scenarios::an_index_build_keeps_up_with_a_busy_writer,
           &Scenarios::a_concurrent_change_of_a_ttl_reaches_the_index,
           &Scenarios::batches_fit_the_limits_of_the_server}) {
         const std::string name = "scenario_" + std::to_string(++number);

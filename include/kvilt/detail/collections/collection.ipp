@@ -258,7 +258,10 @@ KVILT_DECL bool Collection::may_disable(const CatalogueIndex& index) const {
 KVILT_DECL bool Collection::must_retry(const Definition& current, Errc error) const {
     if (error == Errc::conflict) return !current.fence.holds();
     if (!program_->is_shared || current.entry.upgrader.empty()) return false;
-    if (error != Errc::incompatible && !(error == Errc::exists && current.entry.builds_unique_index())) return false;
+    const bool may_be_upgrade = error == Errc::incompatible ||
+                                error == Errc::invalid_argument || // an entry of the new index may be too long
+                                (error == Errc::exists && current.entry.builds_unique_index());
+    if (!may_be_upgrade) return false;
     const Result<const Definition*> fresh = reload();
     return fresh && (*fresh != &current || cancel_lapsed_upgrade(current) == true);
 }
