@@ -17,7 +17,8 @@ namespace kvilt::replication {
 struct SlowDiskOptions {
     /// How long a request waits for its replicas. After that, a read fails with `Errc::unavailable`, and a write with
     /// `Errc::unknown`, or with `Errc::unavailable` if it certainly had no effect. Must be positive. A longer timeout
-    /// rides out longer stalls of a whole quorum, but blocks the caller for longer.
+    /// rides out longer stalls of a whole quorum, but blocks the caller for longer. A batch or transaction on a
+    /// ring with leaders gets one more second per megabyte.
     Duration request_timeout = 10s;
 
     /// How long a single call to a node's disk may take while most other disks respond. After that, the node is treated

@@ -124,6 +124,24 @@ TEST_CASE("maintenance purges the tombstones that a queue keeps stepping over") 
     CHECK(f.admin().maintain().purged_keys == 1'200);
 }
 
+TEST_CASE("closing a ring does not wait for the rest of a scan for tombstones, or of a purge") {
+    for (const MessageKind last : {MessageKind::list_tombstones, MessageKind::confirm_tombstones}) {
+        Inside f;
+        f.store.erase("a").value();
+        std::atomic<bool>& closing = f.ring().upkeep().closing;
+        int later = 0;
+        f.links.after = [&](const Message& request) {
+            later += closing && (request.kind == last || request.kind == MessageKind::exchange);
+            if (request.kind == last) closing = true;
+        };
+        CHECK(f.store.cluster().repair().value().purged_keys == 0);
+        CHECK(later <= 1); // the purge that follows a scan sends its first request
+        f.links.after = {};
+        closing = false;
+        CHECK(f.store.cluster().repair().value().purged_keys == 1);
+    }
+}
+
 TEST_CASE("a mirrored database builds indexes, migrates, renames and drops") {
     struct Old {
         int id = 0;

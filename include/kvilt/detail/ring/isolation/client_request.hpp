@@ -81,7 +81,7 @@ public:
 
     // The timeout counts from the first time that the request has to wait.
     std::uint64_t deadline_us() noexcept {
-        if (deadline_us_ == 0) deadline_us_ = steady_us() + timers_.timeout_us();
+        if (deadline_us_ == 0) deadline_us_ = steady_us() + timers_.timeout_us() + operation_.extra_time_us();
         return deadline_us_;
     }
 

@@ -5,6 +5,7 @@
 #include <kvilt/detail/ring/protocol/payload.hpp>
 
 #include <algorithm>
+#include <atomic>
 #include <functional>
 #include <set>
 #include <string>
@@ -45,6 +46,9 @@ public:
     // Catches up only the given node, and skips the scan for tombstones left behind by an unfinished purge. Call before
     // start().
     void only_catch_up_node() noexcept { only_catches_up_node_ = true; }
+
+    // Gives up the scan for tombstones once `closing` is set. The next repair repeats it.
+    void stop_sweeping_if(const std::atomic<bool>& closing) noexcept { closing_ = &closing; }
 
     std::uint64_t moves_version() const noexcept { return moves_version_; }
     std::uint64_t received() const noexcept { return this->cells_sent(); } // as in RepairOperation
@@ -225,10 +229,12 @@ private:
 
     void sweep(std::size_t at) {
         const TombstoneSweep& of = sweeps_[at];
-        if (of.shard() == this->coordinator().placement().shards_of(this->group()).size()) return conclude();
+        if (is_closing() || of.shard() == this->coordinator().placement().shards_of(this->group()).size())
+            return conclude();
         this->ask(holder_of(of), Purpose::list_tombstones, round_of(at),
                   about(of, MessageKind::list_tombstones, {}, {}));
     }
+    bool is_closing() const noexcept { return closing_ != nullptr && closing_->load(); }
     NodeId holder_of(const TombstoneSweep& of) const noexcept {
         return of.of_leader() ? this->leader().node : of.follower;
     }
@@ -243,7 +249,8 @@ private:
         TombstoneSweep* const of = sweep_of(sent);
         if (of == nullptr) return;
         const std::uint64_t term = this->leader().term;
-        if (!status.done || status.current_term != term || status.position.term != term) return conclude();
+        if (is_closing() || !status.done || status.current_term != term || status.position.term != term)
+            return conclude();
         if (sent.purpose == Purpose::list_tombstones && !reply.payload.empty()) {
             of->key_digests = reply.payload;
             of->at = status.position;
@@ -293,6 +300,7 @@ private:
     std::vector<NodeId> lost_;
     std::uint64_t moves_version_;
     bool only_catches_up_node_ = false;
+    const std::atomic<bool>* closing_ = nullptr;
     GroupId at_ = 0;
     std::uint64_t round_ = 0;
     Leader asked_{};

@@ -42,6 +42,11 @@ public:
                        "if it is idempotent");
     }
 
+    // A second per megabyte is enough for many small records, even in an unoptimized build.
+    std::uint64_t extra_time_us() const noexcept override {
+        return request_.commit == nullptr ? 0 : request_.commit->records.size();
+    }
+
     const WriteSummary& written() const noexcept { return written_; }
     // Returns the written cell. Valid once the operation is done.
     const std::optional<Cell>& cell() const noexcept { return cell_.cell(); }

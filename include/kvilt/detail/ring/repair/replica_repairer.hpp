@@ -156,6 +156,7 @@ public:
         const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
         typename Ring::RepairFollowers operation(cluster_.front_coordinator(), node);
         if (only_node) operation.only_catch_up_node();
+        operation.stop_sweeping_if(cluster_.upkeep().closing);
         Result<void> result = operation.run();
         work.comparisons += operation.repaired_followers();
         work.cells_sent += operation.cells_sent();
@@ -192,7 +193,11 @@ public:
         };
         typename Ring::Purge operation(cluster_.front_coordinator(), begin, end, hold_requests, lowest_epoch);
         cluster_.upkeep().has_tombstones.store(false);
-        const Result<void> purged = operation.run();
+        // A purge may stop after any request, so close() need not wait for it.
+        while (!operation.run_part(1) && !cluster_.upkeep().closing.load()) {
+        }
+        const Result<void> purged =
+            operation.done() ? operation.result() : failure(Errc::closed, "purge", "the ring is closing");
         closed.reset();
         bytes += operation.bytes();
         if (!purged) cluster_.upkeep().has_tombstones.store(true);
