@@ -368,7 +368,7 @@ public:
     /// Atomically removes all rows and index entries.
     ///
     /// Outside a transaction, the cost does not depend on the number of rows. A ring erases the rows one at a time,
-    /// which is not atomic: see Map::clear().
+    /// which is atomic only on presets::Mirrored: see Map::clear().
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,

@@ -18,7 +18,8 @@ namespace kvilt {
 ///     for (cursor.seek("user/").value(); cursor.valid(); cursor.next().value()) use(cursor.key(), cursor.value());
 ///
 /// Obtain one from Reads::cursor(). It sees the entries as they were when it was created, however it moves, except on a
-/// ring, where each page of entries is read separately. Like a snapshot, it delays space reclamation while it exists.
+/// partitioned or leaderless ring, where each page of entries is read separately. Like a snapshot, it delays space
+/// reclamation while it exists.
 ///
 /// **Moves.** Each move returns true if it lands on an entry. Otherwise the cursor is just beyond the end that it moved
 /// toward, and a step in the opposite direction lands on the entry at that end. On a new cursor, next() is the same as

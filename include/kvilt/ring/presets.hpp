@@ -86,7 +86,8 @@ template <class S = presets::Mirrored, class Erased>
     detail::BackendRef<Cluster> ring;
     if (!detail::BackendAccess::backend(database).owner().share_ring(detail::type_identity_text<Cluster>(), &ring))
         return failure(Errc::invalid_argument, "administer ring",
-                       "the database does not hold a ring of this type: pass its type, as in cluster_of<MyRing>(db)");
+                       "the database does not hold a ring of this type: if it holds another ring, pass that type, as "
+                       "in cluster_of<MyRing>(db)");
     return ClusterAdmin<typename Cluster::Ring>(std::move(ring));
 }
 
