@@ -55,7 +55,7 @@ struct LeaderFollower {
         std::size_t recent_bytes_max = 4_MiB;
 
         /// The size of each page of a full scan, in bytes. Must be at least 1. Larger pages need fewer round trips, but
-        /// more memory.
+        /// more memory. After a large commit, a page may grow to a sixteenth of the memtables' size.
         std::size_t catch_up_page_bytes = 256_KiB;
 
         /// Timeouts and limits for slow and hung disks.

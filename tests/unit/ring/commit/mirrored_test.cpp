@@ -295,6 +295,24 @@ TEST_CASE("a follower that needs a full copy loses the keys that were erased mea
 }
 
 // https://github.com/elastic/elasticsearch/pull/38561
+TEST_CASE("a follower receives a large commit in few pages, because each page verifies all of it") {
+    Inside f(1);
+    const NodeId follower{(f.leader().number + 1) % 3};
+    f.cut_off(follower);
+    Batch batch;
+    for (int n = 0; n < 1'000; ++n) batch.put("key" + std::to_string(n), std::string(100, 'v'));
+    f.store.apply(batch).value();
+    f.write_all("1").value();
+    int pages = 0;
+    f.links.after = [&](const Message& request) { pages += request.kind == MessageKind::read_catch_up; };
+    f.ring().network().heal(f.ring().front(), follower);
+    f.store.cluster().repair().value();
+    CHECK(pages > 10);
+    CHECK(pages < 50);
+    CHECK(f.store.cluster().differences().value() == 0);
+    f.links.after = {};
+}
+
 TEST_CASE("a deposed leader answers neither a read nor a compare-and-set from its old data") {
     for (const bool reads : {false, true}) {
         Inside f;

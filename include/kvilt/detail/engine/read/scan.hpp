@@ -80,10 +80,15 @@ public:
     Result<void> status() const { return merge_.status(); }
     Sequence last_visible() const noexcept { return at_; }
 
-    // The WAL frames and blocks that a scan verified most recently. Adjacent keys usually share them.
+    // The WAL frames and blocks that a scan verified most recently. Adjacent keys usually share them. Large frames are
+    // never forgotten, because the keys of large commits may be interleaved.
     struct Verified {
+        static constexpr std::size_t large_bytes_min = 64 * 1024;
+
         std::array<Bytes, 8> extents{};
         std::size_t count = 0;
+        std::vector<Bytes> large{};
+        std::size_t large_bytes = 0; // their total size
     };
 
     // Verifies the checksum that covers the current entry. Scans normally skip this check for the WAL and for mapped
@@ -93,16 +98,23 @@ public:
         // Use the address of the byte before the stamp to identify the entry's frame or block. In the WAL that byte is
         // part of the record header, so even a corrupt length cannot make the address point into another frame.
         const char* const address = (reverse_ ? reverse_source_ : record_->cell.stamp.data()) - 1;
-        for (const Bytes known : verified.extents)
-            if (reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(known.data()) <
-                known.size())
-                return {};
+        const auto covers = [at = reinterpret_cast<std::uintptr_t>(address)](Bytes known) {
+            return at - reinterpret_cast<std::uintptr_t>(known.data()) < known.size();
+        };
+        if (std::any_of(verified.extents.begin(), verified.extents.end(), covers) ||
+            std::any_of(verified.large.begin(), verified.large.end(), covers))
+            return {};
         Result<Bytes> extent;
         if constexpr (P::durable) extent = state_->log->verify_at(address);
+        const bool is_in_log = extent && !extent->empty();
         if constexpr (P::tables)
             if (extent && extent->empty()) extent = state_->tables->verify_at(*view_->tables, address);
         if (!extent) return std::unexpected(std::move(extent).error());
         if (!extent->empty()) verified.extents[verified.count++ % verified.extents.size()] = *extent;
+        if (is_in_log && extent->size() >= Verified::large_bytes_min) {
+            verified.large.push_back(*extent);
+            verified.large_bytes += extent->size();
+        }
         return {};
     }
 

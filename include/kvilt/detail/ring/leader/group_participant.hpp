@@ -289,14 +289,12 @@ public:
         MissingWrites missing_writes{.next = {from.shard + 1, {}}};
         if (from.shard >= shards_.size()) return failure(Errc::invalid_argument, "catch up", "there is no such shard");
         const ShardId shard = shards_[from.shard];
-        KVILT_TRY(replica_store_.walk(shard, from.key, false, [&](Bytes key, const Cell& cell) {
-            if (cells.size() >= bytes_max) {
-                missing_writes.next = {from.shard, std::string(key)};
-                return false;
-            }
+        const auto add_if_newer = [&](Bytes key, const Cell& cell) {
             if (C::position(cell) > base) payload::append_cell(cells, shard, key, cell);
             return true;
-        }));
+        };
+        KVILT_TRY_ASSIGN(next, replica_store_.walk_page(shard, from.key, bytes_max, cells, add_if_newer));
+        if (next) missing_writes.next = {from.shard, std::move(*next)};
         missing_writes.cells = cells;
         encoded = missing_writes.encode();
         if (leading_term() != term) return rejected_status();

@@ -240,6 +240,22 @@ public:
         return walk_for<WalkFor::copy>(shard, from, reverse, visit);
     }
 
+    // Like walk() in key order, but stops at the first key for which `page` has at least `bytes` bytes, and returns
+    // that key. Each page verifies the WAL frames that it touches, so a page grows with large frames. Copying a large
+    // commit would otherwise take quadratic time.
+    Result<std::optional<std::string>> walk_page(ShardId shard, Bytes from, std::size_t bytes, const std::string& page,
+                                                 VisitCell visit) const {
+        std::optional<std::string> next;
+        Verified verified;
+        const auto fill = [&](Bytes key, const Cell& cell) {
+            if (page.size() < std::max(bytes, verified.large_bytes / 16)) return visit(key, cell);
+            next = key;
+            return false;
+        };
+        KVILT_TRY(walk_range<WalkFor::copy>(range_from(shard, from), {}, false, fill, verified));
+        return next;
+    }
+
     // Appends a page of a client's scan to `cells`, in the order of walk(), until `cells` has at least `bytes` bytes.
     // Returns whether more cells follow.
     Result<bool> read_page(ShardId shard, Bytes from, bool reverse, std::size_t bytes, std::string& cells) const {
@@ -292,7 +308,8 @@ public:
                          VisitCell visit) const {
         Range range = range_from(shard, keys.from);
         if (keys.to) range.to = std::min(*range.to, std::string(Bytes(stored(shard, *keys.to))));
-        return walk_range<WalkFor::client>(std::move(range), {&snapshot}, reverse, visit);
+        Verified unused;
+        return walk_range<WalkFor::client>(std::move(range), {&snapshot}, reverse, visit, unused);
     }
     engine::EngineOf<P>& engine() noexcept { return engine_; }
     Tree& tree() noexcept { return tree_; }
@@ -316,21 +333,25 @@ private:
             return updater_.update_cold(stored_key, options, decide, sync_by);
     }
 
+    using Verified = typename engine::Scan<typename P::Storage>::Verified;
+
     // A client scan performs only the checks of an ordinary read.
     enum class WalkFor : bool { copy, client };
 
     template <WalkFor purpose, class Visit>
     Result<void> walk_for(ShardId shard, Bytes from, bool reverse, Visit visit) const {
-        return walk_range<purpose>(reverse ? range_below(shard, from) : range_from(shard, from), {}, reverse, visit);
+        Verified verified;
+        return walk_range<purpose>(reverse ? range_below(shard, from) : range_from(shard, from), {}, reverse, visit,
+                                   verified);
     }
 
     template <WalkFor purpose, class Visit>
-    Result<void> walk_range(Range&& range, ReadAt<Snapshot> at, bool reverse, Visit& visit) const {
+    Result<void> walk_range(Range&& range, ReadAt<Snapshot> at, bool reverse, Visit& visit,
+                            [[maybe_unused]] Verified& verified) const {
         if (range.empty()) return {};
         auto scan = engine_.cursor(std::move(range), at, KeySpace::all);
         const auto direction = reverse ? kvilt::detail::Direction::backward : kvilt::detail::Direction::forward;
-        for ([[maybe_unused]] typename engine::Scan<typename P::Storage>::Verified verified;
-             kvilt::detail::step(scan, direction);) {
+        while (kvilt::detail::step(scan, direction)) {
             if constexpr (purpose == WalkFor::copy) KVILT_TRY(scan.verify_current(verified));
             if (!visit(StoredKey::key_of_data(scan.key()), scan.cell())) return {};
         }
