@@ -1,5 +1,6 @@
-// Opens, reads, writes and grows rings that kvilt 0.14.0 wrote. tests/golden/write_rings.cpp shows their contents.
+// Opens, reads, writes and grows rings that earlier releases wrote. tests/golden/write_*.cpp show their contents.
 #include <kvilt/backup.hpp>
+#include <kvilt/table.hpp>
 
 #include "../../rings.hpp"
 #include "ring.hpp"
@@ -12,8 +13,7 @@ using namespace ring;
 namespace fs = std::filesystem;
 using Names = Map<int, std::string>;
 
-void load(MemoryWorld& world, const std::string& name) {
-    const fs::path rings = KVILT_GOLDEN_DIR "/v14/rings";
+void load(MemoryWorld& world, const std::string& name, const fs::path& rings = KVILT_GOLDEN_DIR "/v14/rings") {
     for (const auto& entry : fs::recursive_directory_iterator(rings / name)) {
         if (!entry.is_regular_file()) continue;
         const fs::path path = entry.path().lexically_relative(rings);
@@ -78,6 +78,34 @@ TEST_CASE("a ring's backup written by 0.14.0 opens with the options of the origi
         {.directory = "/tmp/golden/a"}, {.directory = "/tmp/golden/b"}, {.directory = "/tmp/golden/c"}};
     use<documented::TutorialRing>(world, "restored", options);
     CHECK_FALSE(world.files().exists("/tmp/golden").value());
+}
+
+struct Order {
+    int customer = 0;
+    int number = 0;
+    int total = 0;
+};
+using ByTotal = Index<&Order::customer, &Order::total>;
+using Orders = Table<Order, PrimaryKey<&Order::customer, &Order::number>, ByTotal>;
+
+template <class S>
+void use_orders(const std::string& name) {
+    MemoryWorld world;
+    load(world, name, KVILT_GOLDEN_DIR "/v19/rings");
+    auto store = S::open(name, {}, world.environment()).value();
+    auto orders = Orders::open(store, "orders").value();
+    orders.put({1, 1, 8}).value();
+    std::vector<int> numbers;
+    for (const Order& order : orders.by(ByTotal(), 1)) numbers.push_back(order.number);
+    CHECK(numbers == std::vector{4, 1, 10});
+    CHECK(orders.verify().value() == 11);
+    store.cluster().repair().value();
+    CHECK(store.cluster().differences().value() == 0);
+}
+
+TEST_CASE("rings written by 0.19.0 keep their indexes") {
+    use_orders<presets::Mirrored>("mirrored");
+    use_orders<presets::DynamoDb>("local_index");
 }
 
 } // namespace golden_rings
