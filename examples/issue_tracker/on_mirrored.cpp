@@ -6,8 +6,7 @@
 #include "store.hpp"
 
 kvilt::Database open_database(const std::string& where) {
-    kvilt::presets::Mirrored::Options options{.log = {.sync = kvilt::Sync::every_write}};
-    for (const char* disk : {".disk1", ".disk2", ".disk3"})
-        options.partition.nodes.push_back({.directory = where + disk});
-    return kvilt::Monitored<kvilt::presets::Mirrored>::open(where, options).value();
+    using Mirrored = kvilt::Monitored<kvilt::presets::Mirrored>;
+    const kvilt::NodeList disks{{.directory = where + ".1"}, {.directory = where + ".2"}, {.directory = where + ".3"}};
+    return Mirrored::open(where, {.log = {.sync = kvilt::Sync::every_write}, .partition = {.nodes = disks}}).value();
 }

@@ -20,16 +20,16 @@ void count_map(const std::string& name, S store) {
     auto accounts = Map<std::uint64_t, Account>::open(store, "accounts").value();
     const Account account{"ann", 1};
     phase(name + " map put", [&] {
-        for (std::uint64_t n = 0; n < records; ++n) accounts.put(mix(n), account).value();
+        for (std::uint64_t n = 0; n < key_count; ++n) accounts.put(mix(n), account).value();
     });
     std::int64_t cents = 0;
     phase(name + " map get", [&] {
-        for (std::uint64_t n = 0; n < records; ++n) cents += accounts.get(mix(n)).value()->cents;
+        for (std::uint64_t n = 0; n < key_count; ++n) cents += accounts.get(mix(n)).value()->cents;
     });
     phase(name + " map scan", [&] {
         for (const auto& [number, found] : accounts.scan()) cents += found.cents;
     });
-    if (cents != 2 * records) std::abort();
+    if (cents != 2 * key_count) std::abort();
 }
 
 } // namespace

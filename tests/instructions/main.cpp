@@ -36,7 +36,7 @@ void scan(const std::string& name, S& store) {
                   })
             .value();
     });
-    if (found != records) std::abort();
+    if (found != key_count) std::abort();
 }
 
 template <class S>
@@ -57,17 +57,17 @@ void run_on_disk(const std::string& name, const std::string& directory, const Ke
         store.compact().value();
         std::size_t bytes = 0;
         phase(name + " view of a table", [&] {
-            for (std::size_t n = 0; n < records; ++n)
+            for (std::size_t n = 0; n < key_count; ++n)
                 store.view(keys[n], [&](Bytes found) { bytes += found.size(); }).value();
         });
-        if (bytes != records * hundred_bytes.size()) std::abort();
+        if (bytes != key_count * hundred_bytes.size()) std::abort();
         scan(name + " table", store);
-        for (std::size_t n = 0; n < records; n += 10) store.put(keys[n], hundred_bytes).value();
+        for (std::size_t n = 0; n < key_count; n += 10) store.put(keys[n], hundred_bytes).value();
         phase(name + " view beside a memtable", [&] {
-            for (std::size_t n = 0; n < records; ++n)
+            for (std::size_t n = 0; n < key_count; ++n)
                 store.view(keys[n], [&](Bytes found) { bytes += found.size(); }).value();
         });
-        if (bytes != 2 * records * hundred_bytes.size()) std::abort();
+        if (bytes != 2 * key_count * hundred_bytes.size()) std::abort();
     }
 }
 

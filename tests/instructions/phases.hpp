@@ -10,7 +10,7 @@
 
 using namespace kvilt;
 
-inline constexpr std::uint64_t records = 20'000; // as in compare.py
+inline constexpr std::uint64_t key_count = 20'000; // as in compare.py
 inline const std::string hundred_bytes(100, 'v');
 
 inline std::string key_of(std::uint64_t number) {
@@ -22,7 +22,7 @@ inline std::string key_of(std::uint64_t number) {
 class Keys {
 public:
     Keys() {
-        for (std::uint64_t number = 0; number < records; ++number) text_ += key_of(number);
+        for (std::uint64_t number = 0; number < key_count; ++number) text_ += key_of(number);
     }
     Bytes operator[](std::size_t number) const { return Bytes(text_).substr(number * 16, 16); }
 
@@ -41,19 +41,19 @@ void phase(const std::string& name, Act act) {
 template <class S>
 void write_and_read(const std::string& name, S& store, const Keys& keys) {
     phase(name + " put", [&] {
-        for (std::size_t n = 0; n < records; ++n) store.put(keys[n], hundred_bytes).value();
+        for (std::size_t n = 0; n < key_count; ++n) store.put(keys[n], hundred_bytes).value();
     });
     std::size_t bytes = 0;
     phase(name + " view", [&] {
-        for (std::size_t n = 0; n < records; ++n)
+        for (std::size_t n = 0; n < key_count; ++n)
             store.view(keys[n], [&](Bytes found) { bytes += found.size(); }).value();
     });
-    if (bytes != records * hundred_bytes.size()) std::abort();
+    if (bytes != key_count * hundred_bytes.size()) std::abort();
     phase(name + " get", [&] {
-        for (std::size_t n = 0; n < records; ++n) bytes += store.get(keys[n]).value()->size();
+        for (std::size_t n = 0; n < key_count; ++n) bytes += store.get(keys[n]).value()->size();
     });
     phase(name + " overwrite", [&] {
-        for (std::size_t n = 0; n < records; ++n) store.put(keys[n], hundred_bytes).value();
+        for (std::size_t n = 0; n < key_count; ++n) store.put(keys[n], hundred_bytes).value();
     });
-    if (bytes != 2 * records * hundred_bytes.size()) std::abort();
+    if (bytes != 2 * key_count * hundred_bytes.size()) std::abort();
 }
