@@ -160,7 +160,8 @@ def check_metrics(server):
 
 def check_refusal(server, feature):
     status, text = server.call("POST" if feature == "backups" else "GET", f"/{feature}")
-    need(status == 400 and b"the database wraps" in text, f"/{feature} must be refused, but gives {status} {text}")
+    is_explained = b"the database wraps" in text or b"a ring has no" in text
+    need(status == 400 and is_explained, f"/{feature} must be refused, but gives {status} {text}")
 
 
 def check_backup(program, restore, directory, number, acknowledged):

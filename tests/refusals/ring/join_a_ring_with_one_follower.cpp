@@ -1,4 +1,4 @@
-// expect: kvilt: membership changes require partition::Ring, Slots or Range, and either replication::Quorum
+// expect: kvilt: membership changes require partition::Single, Ring, Slots or Range, and either replication::Quorum
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
 

@@ -131,11 +131,12 @@ TEST_CASE("closing a ring does not wait for the rest of a scan for tombstones, o
         std::atomic<bool>& closing = f.ring().upkeep().closing;
         int later = 0;
         f.links.after = [&](const Message& request) {
-            later += closing && (request.kind == last || request.kind == MessageKind::exchange);
+            later +=
+                closing && (request.kind == MessageKind::exchange || request.kind == MessageKind::confirm_tombstones);
             if (request.kind == last) closing = true;
         };
         CHECK(f.store.cluster().repair().value().purged_keys == 0);
-        CHECK(later <= 1); // the purge that follows a scan sends its first request
+        CHECK(later == 0);
         f.links.after = {};
         closing = false;
         CHECK(f.store.cluster().repair().value().purged_keys == 1);
