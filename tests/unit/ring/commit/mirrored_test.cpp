@@ -130,14 +130,15 @@ TEST_CASE("closing a ring does not wait for the rest of a scan for tombstones, o
         f.store.erase("a").value();
         std::atomic<bool>& closing = f.ring().upkeep().closing;
         int later = 0;
-        f.links.after = [&](const Message& request) {
+        f.links.before = [&](cluster::OwnedMessage& owned) {
+            const Message& request = owned.message();
             later +=
                 closing && (request.kind == MessageKind::exchange || request.kind == MessageKind::confirm_tombstones);
             if (request.kind == last) closing = true;
         };
         CHECK(f.store.cluster().repair().value().purged_keys == 0);
         CHECK(later == 0);
-        f.links.after = {};
+        f.links.before = {};
         closing = false;
         CHECK(f.store.cluster().repair().value().purged_keys == 1);
     }
