@@ -315,6 +315,18 @@ TEST_CASE("a follower receives a large commit in few pages, because each page ve
     f.links.after = {};
 }
 
+TEST_CASE("the timeout of a commit grows with its size") {
+    Inside f;
+    const std::string records(60'000'000, '\0');
+    cluster::Commit commit{.records = records};
+    const cluster::WriteRequest large{.key = "a", .commit = &commit};
+    detail::BackendIn<Mirrored>::Ring::Write write(f.ring().front_coordinator(), large);
+    cluster::RequestTimers timers(1);
+    const std::uint64_t began_us = cluster::steady_us();
+    cluster::ClientRequest request(write, cluster::ClientRequest::Kind::write, timers);
+    CHECK(request.deadline_us() > began_us + records.size());
+}
+
 TEST_CASE("a deposed leader answers neither a read nor a compare-and-set from its old data") {
     for (const bool reads : {false, true}) {
         Inside f;
