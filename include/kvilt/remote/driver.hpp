@@ -89,7 +89,7 @@ struct Mutations {
     std::vector<Range> erased_ranges{}; ///< The ranges to erase. None is empty, but they may overlap.
 };
 
-/// What a server can store. kvilt checks the sizes before it calls the driver.
+/// The limits of a server on keys, values and deadlines. kvilt checks the sizes before it calls the driver.
 struct Limits {
     /// The longest key, including the prefix that rows and index entries have.
     std::size_t key_bytes_max = kvilt::key_bytes_max;

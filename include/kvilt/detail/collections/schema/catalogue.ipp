@@ -305,7 +305,7 @@ inline void merge_into(CatalogueRoot& root, const CatalogueRoot& other) {
 // Merges two conflicting catalogue entries for the same name on a ring. A collection's number is derived from its name,
 // so both entries describe the same rows, and the result must list the schemas of both. If the entries disagree on the
 // kind or key type, the later generation wins, and the program that wrote the losing entry can no longer open the
-// collection. The same holds if one of them is a drop. Rings have no indexes or upgrades to merge.
+// collection. The same holds if one of them is a drop. Leaderless rings have no indexes or upgrades to merge.
 inline void merge_into(CatalogueEntry& entry, CatalogueEntry other) {
     // A drop wins a tie, because it may already have erased the rows.
     if (std::pair(other.generation, other.kind.empty()) > std::pair(entry.generation, entry.kind.empty()))

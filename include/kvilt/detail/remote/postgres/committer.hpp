@@ -11,8 +11,7 @@
 //
 // Invariants:
 //   1. An attempt first raises the session's row to its number. It fails if the row is missing or has reached that.
-//   2. Settling raises a lower number to the next odd one. The row then tells whether the attempt was applied, and if
-//   it
+//   2. Settling raises a lower number to the next odd one. The row then tells whether the attempt was applied. If it
 //      was not, invariant 1 ensures that it never will be, however late it arrives.
 //   3. A commit is sent again only after the server has rejected the previous attempt, or after settling it.
 //   4. Settling is itself a commit, so its acknowledgement proves that the standbys have the attempt too.

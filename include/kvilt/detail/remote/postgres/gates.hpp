@@ -9,8 +9,7 @@
 //   2. Prefixes are hashed to a few gates per length, so that even a large commit fits into the server's lock table. A
 //      collision only makes a commit wait.
 //   3. A catalogue key also has a gate of its own, which its writers hold in exclusive mode. Gates are granted in
-//   order,
-//      whereas a row that is always locked FOR SHARE by one commit or another would starve a schema change.
+//      order, whereas a row that some commit always holds FOR SHARE would starve a schema change.
 //
 // All clients must agree on the numbers: see docs/formats/remote.md.
 #pragma once

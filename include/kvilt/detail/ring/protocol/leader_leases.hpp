@@ -1,4 +1,4 @@
-// What the nodes and coordinators of one process know together about each group: its term, commit index and expiries.
+// The term, commit index and expiry bound of each replica group, shared by all nodes and coordinators of a process.
 // docs/design/ring_commits.md
 #pragma once
 

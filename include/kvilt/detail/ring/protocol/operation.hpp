@@ -22,7 +22,7 @@ public:
     virtual void hedge() {}
     virtual void retry() {}
     virtual void expire() = 0;
-    // How much longer than usual the nodes may take because of the size of the request.
+    // The time to add to the request timeout because of the size of the request.
     virtual std::uint64_t extra_time_us() const noexcept { return 0; }
 
     // The low bits of Message::operation hold the phase, so that a late reply from one phase or repair step is not
