@@ -1,8 +1,10 @@
-// Tests log::Buffered before it has written anything.
+// Tests log::Buffered while its buffer holds everything that was committed.
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
+
+#include "../../stores.hpp"
 
 using namespace kvilt;
 
@@ -20,4 +22,11 @@ TEST_CASE("a buffered log that has not written anything yet verifies and counts 
 
     log->sync().value();
     CHECK(log->verify().value() > bytes);
+}
+
+TEST_CASE("a buffered store that is destroyed without close() keeps its writes") {
+    MemoryWorld world;
+    const auto open = [&] { return test_stores::BufferedLog::open("store", {}, world.environment()).value(); };
+    open().put("key", "value").value();
+    CHECK(open().get("key").value() == "value");
 }

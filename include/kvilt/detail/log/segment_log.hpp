@@ -24,6 +24,11 @@ public:
         return std::unique_ptr<SegmentLog>(new SegmentLog(context, options));
     }
 
+    // Writes what log::Buffered still holds, so that a store that is not closed loses no more than with another log.
+    ~SegmentLog() { static_cast<void>(flush_active()); }
+    SegmentLog(const SegmentLog&) = delete;
+    SegmentLog& operator=(const SegmentLog&) = delete;
+
     [[gnu::noinline]] Result<LogScan> scan(const LogState& state) {
         KVILT_TRY_ASSIGN(scan, store_.load(state, segments_, next_));
         apply_scan(scan);
