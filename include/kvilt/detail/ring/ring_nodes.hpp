@@ -221,7 +221,9 @@ private:
                               [&of = slot(node)] { return of.is_failing(); });
     }
 
-    void note_lagging(NodeId follower) override { slots_[follower.number]->isolated()->set_lagging(true); }
+    void note_lagging([[maybe_unused]] NodeId follower) override {
+        if constexpr (isolates_disks<Ring>) slots_[follower.number]->isolated()->set_lagging(true);
+    }
 
     // The first drain shortens the second, for which clients wait.
     void before_closing() override {
