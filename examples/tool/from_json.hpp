@@ -9,7 +9,10 @@
 #include "json.hpp"
 #include <algorithm>
 #include <bit>
+#include <cerrno>
 #include <charconv>
+#include <cmath>
+#include <cstdlib>
 #include <limits>
 
 namespace tool {
@@ -152,18 +155,27 @@ private:
         return {};
     }
 
+    // libc++ lacks std::from_chars() for these types before version 20. The tool never leaves the "C" locale.
+    template <class T>
+    static bool parse_real(const std::string& text, T& number) {
+        errno = 0;
+        if constexpr (std::same_as<T, float>)
+            number = std::strtof(text.c_str(), nullptr);
+        else
+            number = std::strtod(text.c_str(), nullptr);
+        return errno == 0 || (number != 0 && std::isfinite(number)); // a subnormal number is not out of range
+    }
+
     Refusal real(const Json& from, const SchemaPart& type) {
         const auto parse = [&]<class T, class Bits>(T number, Bits) -> Refusal {
             using Limits = std::numeric_limits<T>;
-            const char* const end = from.text.data() + from.text.size();
             if (from.kind == Json::Kind::string && from.text == "NaN")
                 number = Limits::quiet_NaN();
             else if (from.kind == Json::Kind::string && from.text == "Infinity")
                 number = Limits::infinity();
             else if (from.kind == Json::Kind::string && from.text == "-Infinity")
                 number = -Limits::infinity();
-            else if (from.kind != Json::Kind::number ||
-                     std::from_chars(from.text.data(), end, number).ec != std::errc())
+            else if (from.kind != Json::Kind::number || !parse_real(from.text, number))
                 return expected(kvilt::typed::type_name(type), from);
             Format::number(to_, *type.type, std::bit_cast<Bits>(number));
             return {};
