@@ -30,6 +30,7 @@ endif()
 option(KVILT_INSTALL "Install the headers and the CMake package" ${PROJECT_IS_TOP_LEVEL})
 option(KVILT_BUILD_TESTS "Build the tests" ${build_tests})
 option(KVILT_BUILD_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL})
+option(KVILT_WARNINGS_AS_ERRORS "Treat warnings as errors when building the tests" ON)
 option(KVILT_BUILD_BENCH "Build the benchmarks" ${PROJECT_IS_TOP_LEVEL})
 
 # ---- Dependencies. This build and the installed package use the same code to find them.
@@ -110,6 +111,11 @@ target_sources(kvilt INTERFACE FILE_SET HEADERS BASE_DIRS include FILES ${header
 target_include_directories(kvilt INTERFACE $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>)
 target_compile_features(kvilt INTERFACE cxx_std_23)
 target_link_libraries(kvilt INTERFACE Boost::headers kvilt::xxhash Threads::Threads)
+# The object files of a program with stores have more sections than Windows' default format can count. MSVC's
+# traditional preprocessor passes __VA_ARGS__ on as one argument.
+target_compile_options(kvilt INTERFACE
+    "$<$<AND:$<PLATFORM_ID:Windows>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-Wa,-mbig-obj>"
+    "$<$<COMPILE_LANG_AND_ID:CXX,MSVC>:/bigobj;/Zc:preprocessor>")
 
 include(include/kvilt/src/compiled.cmake)
 
@@ -188,11 +194,17 @@ endif()
 if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
     set(CMAKE_CXX_EXTENSIONS OFF)
     add_library(kvilt_warnings INTERFACE)
-    target_compile_options(kvilt_warnings INTERFACE -Wall -Wextra -Wpedantic -Wshadow -Wconversion)
+    if(MSVC) # includes clang-cl
+        target_compile_options(kvilt_warnings INTERFACE /W3 /utf-8)
+        target_compile_definitions(kvilt_warnings INTERFACE _CRT_SECURE_NO_WARNINGS)
+    else()
+        target_compile_options(kvilt_warnings INTERFACE -Wall -Wextra -Wpedantic -Wshadow -Wconversion)
+    endif()
     if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
         target_compile_options(kvilt_warnings INTERFACE -Wthread-safety)
     endif()
-    if(KVILT_BUILD_TESTS) # the demo must still build with a newer compiler that has more warnings
+    # The demo must still build with a newer compiler that has more warnings.
+    if(KVILT_BUILD_TESTS AND KVILT_WARNINGS_AS_ERRORS AND NOT MSVC)
         target_compile_options(kvilt_warnings INTERFACE -Werror)
     endif()
     if(KVILT_BUILD_TESTS) # Release builds are for benchmarks
@@ -215,7 +227,8 @@ if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
     if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU") # inlining std::move and std::forward removes 5% of the emitted functions
         target_compile_options(kvilt_warnings INTERFACE -ffold-simple-inlines)
     endif()
-    if(KVILT_BUILD_TESTS) # GNU ld is slow on the test objects, which have over 100,000 sections each
+    # GNU ld is slow on the test objects, which have over 100,000 sections each.
+    if(KVILT_BUILD_TESTS AND CMAKE_SYSTEM_NAME STREQUAL "Linux" AND NOT CMAKE_CROSSCOMPILING)
         include(CheckLinkerFlag)
         check_linker_flag(CXX -fuse-ld=mold KVILT_HAS_MOLD)
         if(KVILT_HAS_MOLD)

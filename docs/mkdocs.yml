@@ -89,6 +89,7 @@ nav:
       - Change feed (CDC): guides/change_feed.md
       - Several processes: guides/processes.md
       - Plugins, fibers and sandboxes: guides/embedding.md
+      - Windows, macOS and Arm: guides/platforms.md
       - A build cache: guides/build_cache.md
       - The Database class: guides/database.md
       - Choosing policies: guides/choosing_policies.md

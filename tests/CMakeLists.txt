@@ -13,6 +13,7 @@
 #   objects/                    checks of the generated object code
 #   instructions/               instruction counts per operation
 #   compile_cost/               the cost of compiling a program that uses a store
+#   platforms/                  what differs between operating systems and compilers; see .ci/platforms
 #   package/                    installation and packaging
 #   tool/                       the kvilt tool (examples/tool/), run on golden stores and on its documented sessions
 # With KVILT_TESTS_TOGETHER, the tests keep their names but share fewer executables. See `joined`.
@@ -269,6 +270,15 @@ foreach(name IN LISTS unit_names quick_files)
     list(TRANSFORM others PREPEND --source-file-exclude=)
     kvilt_test(${name} "${labels}" 1200 ${executable} ${others})
 endforeach()
+
+set(is_linux_host OFF)
+if(CMAKE_SYSTEM_NAME STREQUAL "Linux" AND NOT CMAKE_CROSSCOMPILING)
+    set(is_linux_host ON)
+endif()
+include(platforms/platforms.cmake)
+if(NOT is_linux_host) # the remaining tests need its tools
+    return()
+endif()
 
 include(fuzz/fuzz.cmake)
 

@@ -3,6 +3,7 @@
 # Compiling the headers one by one would parse most of the library hundreds of times. Instead, each header becomes a
 # submodule of one clang module. With local submodule visibility, a header sees only what it includes, although all of
 # them are parsed once, in a single run. That is equivalent as long as includes form no cycle, which `tidy` checks.
+# The headers for Windows are left out.
 set(missing ${kvilt_components})
 foreach(component IN LISTS kvilt_components)
     if(TARGET kvilt::${component})
@@ -13,6 +14,7 @@ list(JOIN missing "|" missing)
 
 set(usable_headers ${headers})
 list(FILTER usable_headers INCLUDE REGEX "[.]hpp$")
+list(FILTER usable_headers EXCLUDE REGEX "/env/(windows/|os/win32)")
 if(missing)
     list(FILTER usable_headers EXCLUDE REGEX "/include/kvilt(/.*)?[/_](${missing})[/.]")
 endif()

@@ -42,7 +42,7 @@ jobs:
           cmake -B build -D KVILT_BUILD_EXAMPLES=OFF -D KVILT_BUILD_BENCH=OFF -D KVILT_ONLY_TESTS=remote/conformance_postgres
           cmake --build build --target remote_conformance --parallel 4
       - name: Wait for the server
-        run: timeout 300 sh -c 'until psql "$KVILT_POSTGRES_URI" -c "SELECT version()"; do sleep 2; done'
+        run: timeout 300 sh -c "until psql '$KVILT_POSTGRES_URI' -c 'SELECT version()'; do sleep 2; done"
       - name: Run the tests
         run: build/tests/remote_conformance
       - name: Show the server's log

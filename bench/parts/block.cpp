@@ -3,7 +3,7 @@
 #include <kvilt/detail/table/block_builder.hpp>
 #include <kvilt/detail/table/builder.hpp>
 #include <kvilt/detail/table/reader_cursor.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_locator.hpp>
 #include <kvilt/table/filter_none.hpp>

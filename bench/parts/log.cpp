@@ -1,5 +1,5 @@
 // Benchmarks of the logs: appends of records of 132 bytes (header, key and value), and recovery from the files.
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>

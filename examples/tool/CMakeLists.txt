@@ -10,6 +10,7 @@ file(GLOB sources CONFIGURE_DEPENDS *.cpp)
 add_executable(kvilt_tool ${sources})
 set_target_properties(kvilt_tool PROPERTIES OUTPUT_NAME kvilt UNITY_BUILD ${KVILT_TESTS_TOGETHER}
     UNITY_BUILD_BATCH_SIZE 0)
+set_source_files_properties(system.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON) # includes <windows.h>
 target_include_directories(kvilt_tool SYSTEM PRIVATE ${KVILT_cli11_INCLUDE_DIR})
 target_link_libraries(kvilt_tool PRIVATE ${kvilt_for_examples} kvilt_warnings)
 foreach(component lz4 zstd)

@@ -4,8 +4,8 @@
 #include "commands.hpp"
 #include "progress.hpp"
 #include "store.hpp"
+#include "system.hpp"
 #include <ctime>
-#include <filesystem>
 #include <iomanip>
 #include <iostream>
 
@@ -22,13 +22,6 @@ std::string time_of(const Backup& backup) {
     char text[32];
     std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", std::gmtime(&seconds));
     return text;
-}
-
-// Resolves symbolic links and `..`, so that we can detect a path that is inside the store.
-std::string real_path(const std::string& path) {
-    std::error_code error;
-    const std::string real = std::filesystem::weakly_canonical(path, error).string();
-    return error ? path : real;
 }
 
 } // namespace

@@ -4,7 +4,7 @@
 #include <kvilt/conflict/crdt.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/env/store_files.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include "collection.hpp"

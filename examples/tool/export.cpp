@@ -3,8 +3,8 @@
 #include "export_file.hpp"
 #include "progress.hpp"
 #include "store.hpp"
+#include "system.hpp"
 #include <iostream>
-#include <sys/stat.h>
 
 namespace tool {
 
@@ -15,10 +15,7 @@ void restrict_output(const std::string& directory) {
     const kvilt::FileSystem& files = *kvilt::Environment::system().files;
     const auto store = files.status(directory + "/.");
     const auto current = files.status(kvilt::engine::Manifest::current_path(directory));
-    struct stat out{};
-    if (!store || !current || ::fstat(STDOUT_FILENO, &out) == -1 || !S_ISREG(out.st_mode) || out.st_size != 0) return;
-    const mode_t may_enter = (store->mode & 0011) * 7;
-    ::fchmod(STDOUT_FILENO, out.st_mode & (0700 | (current->mode & may_enter)));
+    if (store && current) restrict_new_output(0700 | (current->mode & (store->mode & 0011) * 7));
 }
 
 } // namespace
@@ -36,7 +33,7 @@ kvilt::Result<void> export_store(const Source& source) {
         {"log", "log/1"}, {"table", "lsm/1"}, {"partition", "single"}, {"conflict", "overwrite"}};
     KVILT_TRY(writer.begin(is_ring ? unreplicated : store->formats(), has_siblings));
     Progress progress;
-    const bool to_terminal = ::isatty(STDOUT_FILENO) == 1;
+    const bool to_terminal = is_terminal(stdout);
     const auto show = [&](std::uint64_t entries) {
         if (!to_terminal) progress.count(entries);
     };

@@ -3,6 +3,7 @@
 #include <kvilt/version.hpp>
 
 #include "commands.hpp"
+#include "system.hpp"
 #include <CLI/CLI.hpp>
 #include <functional>
 #include <iostream>
@@ -32,6 +33,7 @@ public:
 
     CommandLine() {
         app.require_subcommand(1);
+        app.allow_windows_style_options(false); // they would swallow keys and paths that start with a slash
         app.set_version_flag("--version", std::to_string(KVILT_VERSION_MAJOR) + "." +
                                               std::to_string(KVILT_VERSION_MINOR) + "." +
                                               std::to_string(KVILT_VERSION_PATCH));
@@ -156,16 +158,15 @@ private:
     tool::SalvageChoices salvage_{};
 };
 
-int run(int count, char** words) {
+int run(const std::vector<std::string>& words) {
     CommandLine typed;
     try {
-        typed.app.parse(count, words);
+        typed.app.parse(std::vector<std::string>(words.rbegin(), words.rend() - 1));
     } catch (const CLI::Success& asked) { // --help or --version
         return typed.app.exit(asked);
     } catch (const CLI::ParseError& error) {
-        const bool unknown = typed.app.get_subcommands().empty() && count > 1 && words[1][0] != '-';
-        std::cerr << "kvilt: " << (unknown ? std::string("unknown command: ") + words[1] : error.what())
-                  << "; see kvilt --help\n";
+        const bool unknown = typed.app.get_subcommands().empty() && words.size() > 1 && !words[1].starts_with('-');
+        std::cerr << "kvilt: " << (unknown ? "unknown command: " + words[1] : error.what()) << "; see kvilt --help\n";
         return misused;
     }
     const kvilt::Result<void> done = typed.chosen();
@@ -179,7 +180,8 @@ int run(int count, char** words) {
 
 int main(int count, char** words) {
     try {
-        return run(count, words);
+        tool::use_binary_streams();
+        return run(tool::arguments_of(count, words));
     } catch (const std::exception& error) {
         std::cerr << "kvilt: " << error.what() << '\n';
         return failed;

@@ -1,5 +1,5 @@
 // The compact and bench commands.
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #include "commands.hpp"
 #include "store.hpp"
@@ -42,8 +42,7 @@ Result<void> bench(const std::string& place, std::uint64_t rows, std::size_t val
     const std::string directory = kvilt::Environment::system().files->absolute(place);
     KVILT_TRY_ASSIGN(there, kvilt::Environment::system().files->exists(directory));
     if (!there) return kvilt::failure(kvilt::Errc::not_found, "bench", directory + " does not exist");
-    std::string path = directory + "/kvilt-bench-XXXXXX";
-    if (::mkdtemp(path.data()) == nullptr) return kvilt::detail::os_failure("bench", directory, errno);
+    const std::string path = directory + "/kvilt-bench-" + std::to_string(kvilt::Environment::system().random->next());
     const RemovedAtEnd store{path};
     const auto speeds = measure_speeds(store.path, rows, value_bytes);
     if (!speeds) return std::unexpected(speeds.error());

@@ -3,12 +3,12 @@
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/secondary/frozen_files.hpp>
 #include <kvilt/detail/table/format.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #include "store.hpp"
+#include "system.hpp"
 #include <algorithm>
 #include <charconv>
-#include <sys/resource.h>
 
 namespace tool {
 
@@ -75,10 +75,7 @@ Result<void> check_writable(kvilt::FileSystem& files, const std::string& directo
 
 // Captures the files of a store without locking it, so that a program can keep it open, or open it at any time.
 Result<std::unique_ptr<kvilt::secondary::FrozenFiles>> freeze(kvilt::FileSystem& files, const std::string& directory) {
-    if (rlimit limit{}; ::getrlimit(RLIMIT_NOFILE, &limit) == 0) { // every SSTable needs an open descriptor
-        limit.rlim_cur = limit.rlim_max;
-        ::setrlimit(RLIMIT_NOFILE, &limit);
-    }
+    raise_open_file_limit(); // every SSTable needs an open descriptor
     std::vector<std::string> directories{directory};
     KVILT_TRY_ASSIGN(names, files.list(directory));
     // The manifest of a sharded store never changes, so it can be read without a lock.

@@ -1,11 +1,11 @@
 // A progress indicator for long-running commands.
 #pragma once
 
+#include "system.hpp"
 #include <chrono>
 #include <cstdint>
 #include <cstdio>
 #include <string>
-#include <unistd.h>
 #include <utility>
 
 namespace tool {
@@ -47,7 +47,7 @@ private:
         return shown_ = true;
     }
 
-    bool terminal_ = ::isatty(STDERR_FILENO) == 1;
+    bool terminal_ = is_terminal(stderr);
     bool shown_ = false;
     Clock::time_point next_ = Clock::now() + std::chrono::milliseconds(300);
 };

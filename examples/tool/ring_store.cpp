@@ -8,7 +8,7 @@
 #include <kvilt/conflict/version.hpp>
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #include "ring_nodes.hpp"
 #include <iostream>

@@ -9,7 +9,7 @@
 
 #include "commands.hpp"
 #include "store.hpp"
-#include <filesystem>
+#include "system.hpp"
 #include <iostream>
 
 namespace tool {
@@ -33,7 +33,7 @@ kvilt::Result<void> salvage(const std::string& store, const std::string& to, con
     const kvilt::SalvageOptions options{.older_copy = choices.older_copy,
                                         .abandon_lost_collections = choices.abandon_lost_collections};
     kvilt::FileSystem& files = *options.environment.files;
-    const std::string from = std::filesystem::weakly_canonical(files.absolute(store)).string();
+    const std::string from = real_path(store);
     KVILT_TRY_ASSIGN(there, files.exists(from));
     if (!there) return kvilt::failure(kvilt::Errc::not_found, "salvage", from + " does not exist");
 
@@ -50,7 +50,7 @@ kvilt::Result<void> salvage(const std::string& store, const std::string& to, con
         const StoredPartition::Map map({kvilt::salvaging::format_of(stored, "partition layout"), shards});
         layout.catalogue_shard = map.shard_of(kvilt::map_catalogue_key);
     }
-    const std::string target = std::filesystem::weakly_canonical(files.absolute(to)).string();
+    const std::string target = real_path(to);
     KVILT_TRY_ASSIGN(report, Salvager(std::move(layout), options).run(from, target));
     std::cout << report.to_string();
     if (stored.empty())

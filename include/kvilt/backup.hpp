@@ -5,13 +5,14 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/backend/backend.hpp>
+#include <kvilt/core/path.hpp>
 #include <kvilt/detail/backup/backup_nodes.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/engine/any_engines.hpp>
 #include <kvilt/detail/engine/backup_files.hpp>
 #include <kvilt/detail/table/verify_checksums.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #include <algorithm>
 #include <charconv>
@@ -58,7 +59,7 @@ class Backups {
 public:
     /// Refers to `directory` without accessing it; add() creates it if necessary. `environment` must outlive this
     /// object.
-    explicit Backups(const std::string& directory, const Environment& environment = Environment::system())
+    explicit Backups(const Path& directory, const Environment& environment = Environment::system())
         : environment_(environment), directory_(environment.files->absolute(directory)) {}
 
     /// Adds a consistent point-in-time backup of a Database or Store, with all its shards, while others keep using it.
@@ -129,7 +130,7 @@ public:
     ///     damaged.
     /// @retval Errc::full There is not enough disk space.
     /// @retval Errc::io A file operation failed.
-    [[nodiscard]] KVILT_DECL Result<Backup> restore(const std::string& to, std::uint64_t number = 0);
+    [[nodiscard]] KVILT_DECL Result<Backup> restore(const Path& to, std::uint64_t number = 0);
 
     /// Reads and verifies every file of every backup. Shared files are read only once.
     ///

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/backup.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 namespace kvilt {
 
@@ -27,7 +28,7 @@ KVILT_DECL Result<Backup> Backups::add_files(const engine::StoreFiles& store, co
     KVILT_TRY_ASSIGN(source, nodes.root ? nodes.root->source
                                         : engine::BackupSource::of_store(*disk.environment.files, disk.directory));
     for (const engine::StoreDirectory* const one : store.engines)
-        if (is_within(directory_, one->directory))
+        if (detail::lies_within(files, directory_, one->directory))
             return failure(Errc::invalid_argument, "back up", directory_ + " is inside the store's own directory");
     const engine::StorePermissions permissions = nodes.root ? nodes.root->permissions : disk.permissions();
     KVILT_TRY_ASSIGN(lock, lock_for_adding(permissions));
@@ -35,7 +36,7 @@ KVILT_DECL Result<Backup> Backups::add_files(const engine::StoreFiles& store, co
     KVILT_TRY_ASSIGN(next, begin_backup(places.empty() ? 1 : places.back().number + 1, permissions));
     std::erase_if(places, [](const Place& one) { return one.list.files.empty(); });
     engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
-    const std::string earlier = places.empty() ? "" : places.back().directory + "/";
+    const std::string earlier = places.empty() ? "" : detail::join_path(places.back().directory, "");
     if (auto written = write_all(writer, store, nodes, source, earlier); !written) {
         (void)remove_backup(next.directory, writer.list()); // the partial backup may have filled the disk
         return std::unexpected(std::move(written).error());
@@ -63,14 +64,15 @@ KVILT_DECL Result<void> Backups::write_all(engine::BackupWriter& writer, const e
     for (const auto& image : images) progress_.all += image->bytes();
     for (std::size_t shard = 0; shard < images.size(); ++shard) {
         const std::string place = store.root == nullptr ? "" : nodes.place_of(shard);
-        if (!place.empty()) KVILT_TRY(create_marked(writer.directory() + "/" + place, {files, writer.directory()}));
+        if (!place.empty())
+            KVILT_TRY(create_marked(detail::join_path(writer.directory(), place), {files, writer.directory()}));
         KVILT_TRY(images[shard]->write(writer, place));
         images[shard].reset(); // unpins the shard's files
     }
     if (store.root != nullptr) KVILT_TRY(writer.add_manifest("", pinned.root));
     KVILT_TRY(nodes.write_members(writer));
-    KVILT_TRY(write_text(writer.directory() + engine::BackupSource::name, source.encode()));
-    KVILT_TRY(write_text(writer.directory() + BackupList::name, writer.list().encode()));
+    KVILT_TRY(write_text(detail::join_path(writer.directory(), engine::BackupSource::name), source.encode()));
+    KVILT_TRY(write_text(detail::join_path(writer.directory(), BackupList::name), writer.list().encode()));
     return files.sync_directory(writer.directory());
 }
 
@@ -81,7 +83,7 @@ KVILT_DECL Answer<std::vector<Backup>> Backups::list() const {
     return backups;
 }
 
-KVILT_DECL Result<Backup> Backups::restore(const std::string& to, std::uint64_t number) {
+KVILT_DECL Result<Backup> Backups::restore(const Path& to, std::uint64_t number) {
     FileSystem& files = *environment_.files;
     KVILT_TRY_ASSIGN(places, find());
     const auto found = std::find_if(places.begin(), places.end(), [&](const Place& one) {
@@ -93,7 +95,7 @@ KVILT_DECL Result<Backup> Backups::restore(const std::string& to, std::uint64_t 
     KVILT_TRY(check_accessible(*found));
     if (found->list.files.empty()) return damaged(found->directory, BackupList::name, {found->number});
     const std::string target = files.absolute(to);
-    if (const auto names = files.list(target); names && !names->empty())
+    if (const auto names = files.list(target); names && !detail::counts_as_empty(*names))
         return failure(Errc::exists, "restore", target + " is not empty: choose a new directory");
     else if (!names && names.error() != Errc::not_found)
         return std::unexpected(names.error());
@@ -127,7 +129,7 @@ KVILT_DECL Answer<std::uint64_t> Backups::verify() {
             if (all.front() != one.number) continue; // already checked with an earlier backup
             KVILT_TRY_ASSIGN(lost, find_lost(all, file));
             bytes += file.bytes;
-            if (!lost.empty()) report(path_of(lost.front()), "/" + file.path, lost);
+            if (!lost.empty()) report(path_of(lost.front()), file.path, lost);
         }
     }
     if (damage.empty()) return bytes;
@@ -172,13 +174,13 @@ KVILT_DECL Result<std::vector<Backups::Series>> Backups::split_by_source(const s
 
 KVILT_DECL std::string Backups::path_of(std::uint64_t number) const {
     std::string digits = std::to_string(number);
-    return directory_ + "/" + std::string(digits.size() < 6 ? 6 - digits.size() : 0, '0') + digits;
+    return detail::join_path(directory_, std::string(digits.size() < 6 ? 6 - digits.size() : 0, '0') + digits);
 }
 
 KVILT_DECL std::uint64_t Backups::number_of(const std::string& name) const {
     std::uint64_t number = 0;
     std::from_chars(name.data(), name.data() + name.size(), number);
-    return path_of(number) == directory_ + "/" + name ? number : 0;
+    return path_of(number) == detail::join_path(directory_, name) ? number : 0;
 }
 
 KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_numbers() const {
@@ -231,8 +233,8 @@ KVILT_DECL std::unexpected<Error> Backups::damaged(const std::string& directory,
     std::string numbers;
     for (const std::uint64_t number : concerned) numbers += (numbers.empty() ? "" : ", ") + std::to_string(number);
     return failure(Errc::corruption, "restore",
-                   directory + path + " is damaged or missing, so " + (concerned.size() == 1 ? "backup " : "backups ") +
-                       numbers + " cannot be restored");
+                   detail::join_path(directory, path) + " is damaged or missing, so " +
+                       (concerned.size() == 1 ? "backup " : "backups ") + numbers + " cannot be restored");
 }
 
 KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, const Place& one, const std::string& target,
@@ -241,8 +243,8 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
     const engine::StorePermissions permissions(*environment_.files, target);
     std::vector<std::string> directories{target};
     for (const engine::BackupFile& file : one.list.files) {
-        const std::size_t slash = file.path.find('/');
-        const std::string directory = slash == file.path.npos ? target : target + "/" + file.path.substr(0, slash);
+        const Bytes below = detail::first_directory_of(file.path);
+        const std::string directory = below.empty() ? target : detail::join_path(target, below);
         const NodeId node = cluster::node_of(file.path);
         if (node != no_node && std::find(lost.begin(), lost.end(), node) != lost.end()) continue;
         if (std::find(directories.begin(), directories.end(), directory) == directories.end()) {
@@ -250,11 +252,11 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
             directories.push_back(directory);
         }
         const std::vector<std::uint64_t> all = sharing(places, file);
-        const std::string to = target + "/" + file.path;
+        const std::string to = detail::join_path(target, file.path);
         KVILT_TRY_ASSIGN(copied, copy_backup_file(environment_, find_file(one, file, all), file, to, progress_));
         KVILT_TRY_ASSIGN(good, copied ? has_valid_checksums(to) : false);
         if (good) continue;
-        if (node == no_node) return damaged(one.directory, "/" + file.path, all);
+        if (node == no_node) return damaged(one.directory, file.path, all);
         lost.push_back(node);
         KVILT_TRY(engine::remove_copy(*environment_.files, directory, paths_in(target, one.list)));
         KVILT_TRY(environment_.files->remove(directory));
@@ -262,8 +264,8 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
     }
     if (!lost.empty() && directories.size() == 1)
         return failure(Errc::corruption, "restore", one.directory + " is damaged in every node");
-    if (directories.back().starts_with(target + "/node-")) {
-        const std::string marker = target + "/" + detail::restored_name;
+    if (directories.back().starts_with(detail::join_path(target, "node-"))) {
+        const std::string marker = detail::join_path(target, detail::restored_name);
         KVILT_TRY(
             write_text(marker, "While this file exists, the ring ignores the node directories in its options.\n"));
         permissions.apply_to_file(*environment_.files, marker);
@@ -276,10 +278,11 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
 
 KVILT_DECL std::string Backups::find_file(const Place& one, const engine::BackupFile& file,
                                           const std::vector<std::uint64_t>& all) const {
-    const std::string own = one.directory + "/" + file.path;
+    const std::string own = detail::join_path(one.directory, file.path);
     if (environment_.files->exists(own).value_or(true)) return own;
     for (const std::uint64_t number : all)
-        if (std::string path = path_of(number) + "/" + file.path; environment_.files->exists(path).value_or(false))
+        if (std::string path = detail::join_path(path_of(number), file.path);
+            environment_.files->exists(path).value_or(false))
             return path;
     return own;
 }
@@ -289,7 +292,7 @@ KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_lost(const std::vect
     std::vector<std::uint64_t> lost;
     std::string good;
     for (const std::uint64_t number : all) {
-        std::string path = path_of(number) + "/" + file.path;
+        std::string path = detail::join_path(path_of(number), file.path);
         KVILT_TRY_ASSIGN(there, good.empty() ? is_intact(path, file, progress_) : environment_.files->exists(path));
         if (!there) {
             lost.push_back(number);
@@ -300,7 +303,7 @@ KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_lost(const std::vect
     }
     if (!good.empty())
         std::erase_if(lost, [&](std::uint64_t number) {
-            return environment_.files->link(good, path_of(number) + "/" + file.path).has_value();
+            return environment_.files->link(good, detail::join_path(path_of(number), file.path)).has_value();
         });
     return lost;
 }
@@ -331,7 +334,7 @@ KVILT_DECL Result<std::vector<const Backups::Place*>> Backups::find_superseded(c
 KVILT_DECL Result<bool> Backups::is_intact(const Place& one) const {
     engine::CopyProgress unseen;
     for (const engine::BackupFile& file : one.list.files) {
-        KVILT_TRY_ASSIGN(good, is_intact(one.directory + "/" + file.path, file, unseen));
+        KVILT_TRY_ASSIGN(good, is_intact(detail::join_path(one.directory, file.path), file, unseen));
         if (!good) return false;
     }
     return !one.list.files.empty();
@@ -344,7 +347,7 @@ KVILT_DECL Result<bool> Backups::is_intact(const std::string& path, const engine
 }
 
 KVILT_DECL Result<bool> Backups::has_valid_checksums(const std::string& path) const {
-    if (!Bytes(path).substr(path.rfind('/') + 1).starts_with("table-")) return true;
+    if (!detail::file_name_of(path).starts_with("table-")) return true;
     KVILT_TRY_ASSIGN(file, environment_.files->open(path, OpenMode::read));
     auto verified = table_file::verify_checksums(*file, path);
     if (verified || verified.error() == Errc::corruption) return verified.has_value();
@@ -362,16 +365,17 @@ KVILT_DECL bool Backups::is_backup(const std::string& path) const {
     const auto may_start_with = [&](const std::string& file, Bytes text) {
         const auto head = detail::read_head(*environment_.files, file, text.size());
         if (head) return *head == text;
-        return head.error() != Errc::not_found && head.error().os_code != ENOTDIR && head.error().os_code != EISDIR;
+        return head.error() != Errc::not_found && head.error().os_code != detail::os::not_directory &&
+               head.error().os_code != detail::os::is_directory;
     };
-    return may_start_with(path + BackupList::name, "kvilt backup ") ||
+    return may_start_with(detail::join_path(path, BackupList::name), "kvilt backup ") ||
            may_start_with(engine::Manifest::current_path(path), detail::backup_mark);
 }
 
 KVILT_DECL Result<void> Backups::check_accessible(const Place& one) const {
     if (!one.list.files.empty()) return {};
-    auto text = engine::read_text(*environment_.files, one.directory + BackupList::name);
-    if (text || text.error().os_code == EIO) return {}; // a bad sector is damage
+    auto text = engine::read_text(*environment_.files, detail::join_path(one.directory, BackupList::name));
+    if (text || text.error().os_code == detail::os::device_error) return {}; // a bad sector is damage
     return std::unexpected(std::move(text).error());
 }
 
@@ -380,11 +384,11 @@ KVILT_DECL Result<std::unique_ptr<DirectoryLock>> Backups::lock_for_adding(engin
     KVILT_TRY(find_incomplete()); // rejects an unrelated directory before anything is written to it
     KVILT_TRY_ASSIGN(there, files.exists(directory_));
     KVILT_TRY(there ? files.create_directory(directory_) : permissions.create_directory(files, directory_));
-    const bool had_lock = files.status(directory_ + "/LOCK").has_value();
+    const bool had_lock = files.status(detail::join_path(directory_, "LOCK")).has_value();
     KVILT_TRY_ASSIGN(lock, files.lock(directory_, LockMode::exclusive));
     // In a directory that another user has prepared, the lock file must stay that user's.
-    if (!had_lock && (!there || files.status(directory_ + "/.").value_or(FileStatus()).user == 0))
-        permissions.apply_to_file(files, directory_ + "/LOCK");
+    if (!had_lock && (!there || files.status(detail::join_path(directory_, ".")).value_or(FileStatus()).user == 0))
+        permissions.apply_to_file(files, detail::join_path(directory_, "LOCK"));
     KVILT_TRY_ASSIGN(interrupted, find_incomplete());
     for (const std::string& one : interrupted) KVILT_TRY(remove_backup(one, BackupList::read(environment_, one)));
     return lock;
@@ -419,7 +423,7 @@ KVILT_DECL Result<void> Backups::remove_backup(const std::string& directory, con
     FileSystem& files = *environment_.files;
     if (files.status(directory).value_or(FileStatus()).is_special) return {};
     const auto emptied = engine::remove_copy(files, directory, paths_in(directory, list));
-    if (!emptied) return emptied.error().os_code == ENOTDIR ? Result<void>() : emptied;
+    if (!emptied) return emptied.error().os_code == detail::os::not_directory ? Result<void>() : emptied;
     remove_if_possible(files, directory);
     return {};
 }
@@ -427,7 +431,7 @@ KVILT_DECL Result<void> Backups::remove_backup(const std::string& directory, con
 KVILT_DECL std::vector<std::string> Backups::paths_in(const std::string& directory, const BackupList& list) {
     std::vector<std::string> paths;
     for (const engine::BackupFile& file : list.files)
-        engine::take_offset(paths.emplace_back(directory + "/" + file.path));
+        engine::take_offset(paths.emplace_back(detail::join_path(directory, file.path)));
     return paths;
 }
 
@@ -440,8 +444,8 @@ KVILT_DECL Result<std::vector<std::string>> Backups::find_incomplete() const {
     bool has_others = false;
     for (const std::string& name : *names) {
         if (name.ends_with(incomplete) && number_of(name.substr(0, name.size() - Bytes(incomplete).size())) != 0)
-            found.push_back(directory_ + "/" + name);
-        else if (number_of(name) != 0 && is_backup(directory_ + "/" + name))
+            found.push_back(detail::join_path(directory_, name));
+        else if (number_of(name) != 0 && is_backup(detail::join_path(directory_, name)))
             has_backups = true;
         else
             has_others |= name != "LOCK";

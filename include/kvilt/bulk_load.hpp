@@ -306,7 +306,7 @@ private:
     // The common path for adding an entry. It sets interrupted_ and clears it on success. The flag stays set after an
     // exception, which may have left the entry or its group incomplete.
     template <class Add>
-    [[gnu::always_inline]] void add_one(Add add) {
+    [[KVILT_ALWAYS_INLINE]] void add_one(Add add) {
         if (error_ || interrupted_ || !backend_.is_open()) return;
         interrupted_ = true;
         const std::size_t before = pairs_.bytes().size();
@@ -334,7 +334,7 @@ private:
     }
 
     // Gives the row at offset `at` the fields and index entries that the program does not declare.
-    [[gnu::cold, gnu::noinline]] void complete_row(std::size_t at) {
+    [[KVILT_COLD, KVILT_NOINLINE]] void complete_row(std::size_t at) {
         const Batch row = pairs_.split_off(at);
         for (const auto& fence : row.fences()) fences_.require(*fence);
         const auto read = [&](Bytes key, detail::StoredValue& value) {
@@ -356,7 +356,7 @@ private:
 
     // Writes the buffered entries, or hands them to the worker if it is idle. Unless this is the last group, the final
     // entry is held back, because the next group may start with the same key.
-    [[gnu::noinline]] void write_group(bool last) {
+    [[KVILT_NOINLINE]] void write_group(bool last) {
         keep_error(creator_.check_is_current());
         keep_error(pairs_.check_entries(detail::identity_of(*backend_)));
         keep_error(pairs_.check());
@@ -481,7 +481,7 @@ private:
     detail::CreatorProcess creator_{};
 
     // Guards handed_ and handed_error_. The worker holds it while writing.
-    [[no_unique_address]] typename Threads::Mutex handing_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex handing_{};
     Group handed_{}; // the worker's group; its `end` is reset to 0 once it has been written
     std::optional<Error> handed_error_{};
     std::unique_ptr<Worker> worker_{}; // uses the members above

@@ -5,10 +5,11 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/duration.hpp>
+#include <kvilt/core/path.hpp>
 #include <kvilt/detail/engine/node_owner.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/ring/membership/members_file.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #include <algorithm>
 #include <charconv>
@@ -25,7 +26,7 @@ struct DestroyOptions {
     ///
     /// The store does not record these, and destroy() fails if one is missing. A ring whose membership has changed does
     /// record its directories, and they need not be listed.
-    std::vector<std::string> node_directories{};
+    std::vector<Path> node_directories{};
     /// Deletes the store even if some of its shards or nodes cannot be found. Use this when their disks are lost.
     bool ignore_missing_nodes = false;
     /// How long to wait for another store to release each directory lock. By default, the call fails immediately.
@@ -55,7 +56,7 @@ struct DestroyOptions {
 ///     disk is lost or not mounted.
 /// @retval Errc::full The file system cannot even create an empty file.
 /// @retval Errc::io A file operation failed.
-[[nodiscard]] KVILT_DECL Result<void> destroy(const std::string& directory, const DestroyOptions& options = {});
+[[nodiscard]] KVILT_DECL Result<void> destroy(const Path& directory, const DestroyOptions& options = {});
 
 /// @cond
 namespace destroying {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/destroy.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 namespace kvilt::destroying {
 
@@ -25,9 +26,9 @@ KVILT_DECL std::size_t initial_node_count(const engine::Formats& formats) {
         const char* const end = format.data() + format.size();
         std::size_t stated = 0;
         if (nodes != std::string::npos)
-            std::from_chars(format.data() + format.find('/', nodes) + 1, end, stated);
+            std::from_chars(format.data() + nodes + Bytes("nodes/").size(), end, stated);
         else if (format.starts_with("hash_mod/"))
-            std::from_chars(format.data() + format.find('/') + 1, end, stated);
+            std::from_chars(format.data() + Bytes("hash_mod/").size(), end, stated);
         else if (format.starts_with("range/") && format != "range/")
             stated = 2 + static_cast<std::size_t>(std::count(format.begin(), format.end(), ','));
         count = std::max(count, stated);
@@ -62,11 +63,12 @@ public:
             KVILT_TRY(mark());
             for (const Node& node : nodes_) KVILT_TRY(remove_node(node.path, node.files));
             KVILT_TRY(remove_data(directory_, std::move(own)));
-            KVILT_TRY(detail::remove_own(files_, directory_ + "/OWNER"));
+            KVILT_TRY(detail::remove_own(files_, detail::join_path(directory_, "OWNER")));
             KVILT_TRY(remove(directory_, {"CURRENT"}));
-            KVILT_TRY(remove(directory_, {Manifest::destroying_name + 1, Manifest::destroying_shards_name + 1}));
+            KVILT_TRY(remove(directory_, {Manifest::destroying_name, Manifest::destroying_shards_name}));
         }
         KVILT_TRY(remove_own(directory_, "LOCK"));
+        unlock(directory_);
         remove_if_empty(directory_);
         return {};
     }
@@ -91,16 +93,18 @@ private:
     bool has_node_with_data() const {
         for (const std::string& name : names_) {
             if (!is_node(name)) continue;
-            const auto inner = files_.list(directory_ + "/" + name);
-            if (!inner && inner.error() != Errc::not_found && inner.error().os_code != ENOTDIR) return true;
+            const auto inner = files_.list(detail::join_path(directory_, name));
+            if (!inner && inner.error() != Errc::not_found && inner.error().os_code != detail::os::not_directory)
+                return true;
             for (const std::string& file : inner.value_or(Names()))
-                if (file == "CURRENT" || detail::may_hold_records(files_, directory_ + "/" + name, file)) return true;
+                if (file == "CURRENT" || detail::may_hold_records(files_, detail::join_path(directory_, name), file))
+                    return true;
         }
         return false;
     }
 
     Result<std::string> head_of(const std::string& name) const {
-        return detail::read_head(files_, directory_ + "/" + name, FileHeader::bytes + 64);
+        return detail::read_head(files_, detail::join_path(directory_, name), FileHeader::bytes + 64);
     }
 
     // Decides whether the directory holds a store, and whether that store has shards or nodes.
@@ -109,8 +113,8 @@ private:
         KVILT_TRY_ASSIGN(names, files_.list(directory_));
         names_ = std::move(names);
         KVILT_TRY_ASSIGN(current, has("CURRENT") ? head_of("CURRENT") : std::string());
-        has_nodes_ = has(Manifest::destroying_shards_name + 1);
-        is_store_ = current.empty() && (has_nodes_ || has(Manifest::destroying_name + 1));
+        has_nodes_ = has(Manifest::destroying_shards_name);
+        is_store_ = current.empty() && (has_nodes_ || has(Manifest::destroying_name));
         is_resumed_ = is_store_;
         if (is_resumed_) return {};
         const auto manifest = Manifest::read(options_.environment, directory_);
@@ -120,7 +124,8 @@ private:
             is_store_ = true;
             const bool is_one_node =
                 !has(is_node) &&
-                (has_own_records() || detail::origin_of(files_, directory_ + "/OWNER") == detail::Origin::store);
+                (has_own_records() ||
+                 detail::origin_of(files_, detail::join_path(directory_, "OWNER")) == detail::Origin::store);
             has_nodes_ = is_distributed(manifest->state().formats) && !is_one_node;
             return {};
         }
@@ -130,7 +135,7 @@ private:
         is_store_ = engine::parse_current(current) || Manifest::is_marked(current);
         for (const std::string& name : names_)
             if (!is_store_ && is_numbered(name, "manifest-", 6) &&
-                detail::origin_of(files_, directory_ + "/" + name) != detail::Origin::other) {
+                detail::origin_of(files_, detail::join_path(directory_, name)) != detail::Origin::other) {
                 KVILT_TRY_ASSIGN(header, head_of(name));
                 is_store_ = FileHeader::read(header, "man").has_value();
             }
@@ -155,6 +160,14 @@ private:
         return {};
     }
 
+    // Windows cannot remove a directory in which a file is open. A store that is created from now on makes it
+    // non-empty.
+    void unlock(const std::string& directory) {
+        const auto id = files_.identify(directory);
+        for (std::size_t n = 0; n < locked_.size(); ++n)
+            if (id == locked_[n]) locks_[n].reset();
+    }
+
     // Finds, checks and locks the directories of the shards or nodes.
     Result<void> find_nodes() {
         Names chosen;
@@ -167,10 +180,10 @@ private:
                     ++members;
                 const std::string& path = member.spec.directory;
                 if (path.empty() || member.state == cluster::MemberState::gone) continue;
-                chosen.push_back(path.starts_with("./") ? directory_ + path.substr(1) : path);
+                chosen.push_back(detail::load_path(directory_, path));
             }
         for (const std::string& name : names_)
-            if (is_node(name)) KVILT_TRY(add_node(directory_ + "/" + name, true));
+            if (is_node(name)) KVILT_TRY(add_node(detail::join_path(directory_, name), true));
         for (const std::string& path : chosen) KVILT_TRY(add_node(path, is_within(lexically_normal(path), directory_)));
         if (table) nodes_expected_ = members;
         // A node that is left behind would bring its data back when a ring is created in the same place.
@@ -184,7 +197,8 @@ private:
 
     Result<void> add_node(const std::string& node, bool is_inside) {
         const auto names = files_.list(node);
-        if (!names && (names.error() == Errc::not_found || names.error().os_code == ENOTDIR)) return {};
+        if (!names && (names.error() == Errc::not_found || names.error().os_code == detail::os::not_directory))
+            return {};
         KVILT_TRY(names);
         KVILT_TRY(Manifest::check_not_foreign(files_, node));
         if (!is_inside && std::count(names->begin(), names->end(), engine::NodeOwner::file_name) == 0) {
@@ -214,9 +228,9 @@ private:
     }
 
     Result<void> mark() {
-        KVILT_TRY(
-            create_empty(directory_ + (has_nodes_ ? Manifest::destroying_shards_name : Manifest::destroying_name)));
-        std::string temporary = directory_ + "/CURRENT.new";
+        KVILT_TRY(create_empty(
+            detail::join_path(directory_, has_nodes_ ? Manifest::destroying_shards_name : Manifest::destroying_name)));
+        std::string temporary = detail::join_path(directory_, "CURRENT.new");
         KVILT_TRY_ASSIGN(file, detail::create_temporary(files_, temporary));
         KVILT_TRY(file->sync());
         KVILT_TRY(files_.sync_directory(directory_));
@@ -227,13 +241,14 @@ private:
     // Durably removes those of the files that exist.
     Result<void> remove(const std::string& directory, const Names& names) {
         for (const std::string& name : names)
-            if (auto removed = files_.remove(directory + "/" + name); !removed && removed.error() != Errc::not_found)
+            if (auto removed = files_.remove(detail::join_path(directory, name));
+                !removed && removed.error() != Errc::not_found)
                 return removed;
         return files_.sync_directory(directory);
     }
 
     Result<void> remove_own(const std::string& directory, const char* name) {
-        KVILT_TRY(detail::remove_own(files_, directory + "/" + name));
+        KVILT_TRY(detail::remove_own(files_, detail::join_path(directory, name)));
         return files_.sync_directory(directory);
     }
 
@@ -251,12 +266,13 @@ private:
             KVILT_TRY(remove(node, {"CURRENT"}));
         for (const char* name : {"CURRENT", "LOCK", "OWNER"}) KVILT_TRY(remove_own(node, name));
         if (!is_within(node, directory_)) return {}; // the user has created that directory, or mounted a disk there
+        unlock(node);
         remove_if_empty(node);
         return files_.sync_directory(directory_);
     }
 
     // The trailing slash keeps a symbolic link to the directory from being removed instead.
-    void remove_if_empty(const std::string& directory) { remove_if_possible(files_, directory + "/"); }
+    void remove_if_empty(const std::string& directory) { remove_if_possible(files_, detail::join_path(directory, "")); }
 
     const DestroyOptions& options_;
     FileSystem& files_;
@@ -277,7 +293,7 @@ private:
 
 namespace kvilt {
 
-KVILT_DECL Result<void> destroy(const std::string& directory, const DestroyOptions& options) {
+KVILT_DECL Result<void> destroy(const Path& directory, const DestroyOptions& options) {
     auto done = destroying::Destroyer(directory, options).run();
     if (!done && Bytes(done.error().operation).starts_with("open ")) done.error().operation = "destroy store";
     return done;

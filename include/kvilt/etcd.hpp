@@ -4,6 +4,12 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/env/os/target.hpp>
+
+#ifndef KVILT_HAS_SOCKETS
+#error "kvilt: stores on etcd need Linux or macOS; on Windows, use a store on local disks"
+#else
+
 #include <kvilt/detail/remote/etcd/driver.hpp>
 #include <kvilt/remote/driver_store.hpp>
 
@@ -18,5 +24,7 @@ namespace kvilt::remote {
 using Etcd = DriverStore<etcd::Driver>;
 
 } // namespace kvilt::remote
+
+#endif
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -5,6 +5,12 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/env/os/target.hpp>
+
+#ifndef KVILT_HAS_SOCKETS
+#error "kvilt: stores on Redis need Linux or macOS; on Windows, use a store on local disks"
+#else
+
 #include <kvilt/detail/remote/redis/backend.hpp>
 #include <kvilt/remote/store.hpp>
 
@@ -35,5 +41,7 @@ struct Engine {
 using Redis = RemoteStore<redis::Engine>;
 
 } // namespace kvilt::remote
+
+#endif
 
 #include <kvilt/detail/core/restore_macros.def>

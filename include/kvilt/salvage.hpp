@@ -8,6 +8,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/core/path.hpp>
 #include <kvilt/default_store.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/salvage/salvager.hpp>
@@ -83,7 +84,7 @@ Result<Layout> layout_of(const typename S::Options& options) {
 /// @retval Errc::full There is not enough disk space for the new store.
 /// @retval Errc::io The new store could not be written.
 template <class S>
-[[nodiscard]] Result<SalvageReport> salvage(const std::string& from, const std::string& to,
+[[nodiscard]] Result<SalvageReport> salvage(const Path& from, const Path& to,
                                             const typename S::Options& store_options = {},
                                             const SalvageOptions& options = {}) {
     static_assert(salvaging::can_be_salvaged<S>());
@@ -100,8 +101,7 @@ template <class S>
 /// @retval other The errors of the overload for a Store: Errc::locked, Errc::not_found, Errc::exists,
 ///     Errc::invalid_argument, Errc::incompatible, Errc::full, Errc::io.
 template <std::same_as<Database> S = Database, class Libraries = compression::Linked>
-[[nodiscard]] Result<SalvageReport> salvage(const std::string& from, const std::string& to,
-                                            const SalvageOptions& options = {}) {
+[[nodiscard]] Result<SalvageReport> salvage(const Path& from, const Path& to, const SalvageOptions& options = {}) {
     using Real = std::conditional_t<std::same_as<S, Database>, DefaultStore, S>; // dependent, so instantiated on use
     return kvilt::salvage<Real>(from, to, kvilt::default_store_options<Libraries, Real>(), options);
 }

@@ -4,9 +4,10 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/core/path.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/detail/secondary/secondary_backend.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #include <concepts>
 #include <memory>
@@ -82,7 +83,7 @@ using SecondaryOf = BasicDatabase<
 /// @retval Errc::invalid_option An option is out of range.
 /// @retval Errc::io A file operation failed.
 template <std::same_as<Database> S = Database, class Libraries = compression::Linked>
-[[nodiscard]] Result<S> open_secondary(const std::string& directory, DatabaseOptions options = {}) {
+[[nodiscard]] Result<S> open_secondary(const Path& directory, DatabaseOptions options = {}) {
     const Environment environment = options.environment != nullptr ? *options.environment : Environment::system();
     const std::string path = environment.files->absolute(directory);
     options.read_only = true;
@@ -109,7 +110,7 @@ template <std::same_as<Database> S = Database, class Libraries = compression::Li
 /// @retval other The errors of the overload for Database: Errc::not_found, Errc::incompatible, Errc::corruption,
 ///     Errc::unavailable, Errc::invalid_option, Errc::io.
 template <class S, class Handle = SecondaryOf<S>>
-[[nodiscard]] Result<Handle> open_secondary(const std::string& directory, typename S::Options options = {},
+[[nodiscard]] Result<Handle> open_secondary(const Path& directory, typename S::Options options = {},
                                             const Environment& environment = Environment::system()) {
     constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
     constexpr bool local = on_disk && !S::template has<Capability::replicated>;
@@ -125,7 +126,8 @@ template <class S, class Handle = SecondaryOf<S>>
         if constexpr (S::template has<Capability::sharded>) {
             const typename S::Composition::Partition::Map map(options.partition);
             for (const auto& node : map.nodes()) {
-                const std::string shard = path + "/shard-" + std::to_string(primary.directories.size() - 1);
+                const std::string shard =
+                    detail::join_path(path, "shard-" + std::to_string(primary.directories.size() - 1));
                 primary.directories.push_back(node.directory.empty() ? shard : files.absolute(node.directory));
             }
         }

@@ -7,6 +7,7 @@
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/overwrite.hpp>
+#include <kvilt/core/path.hpp>
 #include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
@@ -134,7 +135,7 @@ public:
     /// @retval Errc::invalid_option An option is out of range.
     /// @retval Errc::full There is not enough disk space or memory.
     /// @retval Errc::io A file operation failed.
-    [[nodiscard]] static Result<Store> open(const std::string& directory, const Options& options = {},
+    [[nodiscard]] static Result<Store> open(const Path& directory, const Options& options = {},
                                             const Environment& environment = Environment::system())
         requires on_disk
     {
@@ -223,7 +224,7 @@ private:
 
     explicit Store(Owner backend) : backend_(std::move(backend)) {}
 
-    [[gnu::always_inline]] Result<void> check_usable(detail::Access access = {}) const {
+    [[KVILT_ALWAYS_INLINE]] Result<void> check_usable(detail::Access access = {}) const {
         return backend_.check(access);
     }
 

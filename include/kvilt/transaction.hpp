@@ -17,7 +17,6 @@
 #include <algorithm>
 #include <bit>
 #include <concepts>
-#include <ctime>
 #include <memory>
 #include <optional>
 #include <string>
@@ -257,8 +256,7 @@ constexpr bool holds_back_writers(std::size_t attempt, const TransactionOptions&
 // each other then commit less in total than one of them does alone.
 inline void pause_after_conflict(std::size_t attempt) noexcept {
     if (attempt != 2 && attempt != 3) return;
-    const std::timespec pause{0, attempt == 2 ? 250'000 : 1'000'000};
-    ::nanosleep(&pause, nullptr);
+    os::pause_ns(attempt == 2 ? 250'000 : 1'000'000);
 }
 
 } // namespace detail
@@ -341,7 +339,7 @@ template <class S, class Function>
                 return detail::flatten<Outcome, Returned>(function(transaction));
             }
         };
-        std::optional<detail::RunningTransaction> running(std::in_place, backend, __builtin_frame_address(0));
+        std::optional<detail::RunningTransaction> running(std::in_place, backend, KVILT_FRAME_ADDRESS());
         Outcome outcome = run();
         if (!outcome) return outcome;
         if (running->has_refused()) return detail::RunningTransaction::ignored_refusal();

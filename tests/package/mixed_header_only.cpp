@@ -1,5 +1,5 @@
 // The header-only half of mixed_main.cpp. It is optimized, so it inlines its own copies of the library's functions.
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #ifdef KVILT_SEPARATE_COMPILATION
 #error "kvilt::kvilt must not define KVILT_SEPARATE_COMPILATION"

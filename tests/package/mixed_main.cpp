@@ -1,6 +1,6 @@
 // Checks that a file linked with kvilt::compiled and a header-only file share the library's process-wide state.
 #include <kvilt/database.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #error "kvilt::compiled must define KVILT_SEPARATE_COMPILATION"

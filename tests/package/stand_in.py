@@ -1,4 +1,6 @@
 # Stands in for a ConanCenter package whose headers and libraries are installed on the system.
+import os
+
 from conan import ConanFile
 
 
@@ -10,7 +12,7 @@ class StandInConan(ConanFile):
         components = {"boost": "headers", "grpc": "grpc++", "hiredis": "hiredislib", "libpq": "pq", "openssl": "ssl"}
         component = components.get(self.name)
         info = self.cpp_info.components[component] if component else self.cpp_info
-        info.includedirs = []
+        info.includedirs = os.environ.get("KVILT_STAND_IN_INCLUDE", "").split()
         if self.name == "boost":
             info.set_property("cmake_target_name", "Boost::headers")
         elif self.name == "grpc":

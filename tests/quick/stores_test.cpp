@@ -2,10 +2,10 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/log/with_history.hpp>
 #include <kvilt/testing/reference_memtable.hpp>
-#if __has_include(<lz4.h>)
+#ifdef KVILT_WITH_LZ4
 #include <kvilt/table/compression_lz4.hpp>
 #endif
-#if __has_include(<zstd.h>)
+#ifdef KVILT_WITH_ZSTD
 #include <kvilt/table/compression_zstd.hpp>
 #endif
 
@@ -21,12 +21,12 @@ using quick::check_in_memory, quick::check_on_disk, quick::Scans;
 namespace {
 
 // The compression libraries are optional.
-#if __has_include(<lz4.h>)
+#ifdef KVILT_WITH_LZ4
 using Lz4IfInstalled = compression::Lz4;
 #else
 using Lz4IfInstalled = compression::None;
 #endif
-#if __has_include(<zstd.h>)
+#ifdef KVILT_WITH_ZSTD
 using ZstdIfInstalled = compression::Zstd;
 #else
 using ZstdIfInstalled = compression::None;

@@ -15,7 +15,7 @@ std::string crash_during(const typename S::Options& options, Check check, Work w
     using namespace kvilt;
     const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
     sim::CrashTester crashes({.every = crash_every(), .only = only}, check);
-    MemoryWorld world({.file_bytes_max = 1_MiB});
+    MemoryWorld world({.file_bytes_max = 1_MiB, .rules = FileRules::windows});
     auto store = S::open("store", options, world.environment()).value();
     work(store, crashes, world);
     crashes.unwatch(world);

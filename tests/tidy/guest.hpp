@@ -13,21 +13,24 @@ inline constexpr std::pair<Text, Text> duplicable_variables[] = {
     // These find, or point to, the state that the whole process shares.
     {"detail/core/process/process.hpp", "found first state process beacon stays_loaded"},
     {"detail/core/process/call_scope.hpp", "first_used_"},
-    {"detail/env/posix_lock.hpp", "instance"},
+    {"detail/env/posix/lock.hpp", "instance"},
     // Fork handlers, of which any number may run.
     {"detail/env/fork_counter.hpp", "process registered"},
     {"detail/remote/etcd/rpc.hpp", "registered mutex_ running_at_fork_"},
     // Constants and stateless objects, whose addresses are never compared.
     {"conflict/expiring.hpp", "clock"},
     {"detail/env/lifetime.hpp", "endless"},
-    {"detail/env/posix_mapping.hpp", "page_bytes"},
+    {"detail/env/os/process_events.hpp", "is_exiting"},
+    {"detail/env/os/win32.hpp", "call"},
+    {"detail/env/posix/mapping.hpp", "page_bytes"},
     {"detail/remote/redis/key_list.hpp", "script"},
     {"detail/remote/redis/reply.hpp", "table"},
     {"detail/remote/redis/script.hpp", "script"},
     {"detail/remote/redis/tls.hpp", "made"},
-    {"env/posix.hpp", "system"},
+    {"env/system.hpp", "system"},
     // Hints and caches.
-    {"detail/core/process/per_thread.hpp", "own key"},
+    {"detail/core/process/per_thread.hpp", "own"},
+    {"detail/env/os/thread_exit.hpp", "key is_locked_ entries_ count_ next_sweep_"},
     {"detail/engine/write/backoff_mutex.hpp", "previous_commit_"},
     {"detail/memtable/hash_index.hpp", "filtered_lookups_left"},
     {"testing/memory_world/memory_image.hpp", "spare"},
@@ -85,14 +88,13 @@ inline constexpr Text unfiltered_functions =
 
 // Functions that are safe only with the precautions that these files take.
 inline constexpr std::pair<Text, Text> confined_functions[] = {
-    {"detail/core/process/per_thread.hpp", "pthread_key_create pthread_setspecific"},
-    {"detail/core/process/process.hpp", "dladdr dlerror dlopen"},
-    {"detail/env/fork_counter.hpp", "pthread_atfork"},
-    {"detail/env/posix_lock.ipp", "pthread_atfork"},
-    {"detail/env/posix_mapping.ipp", "mincore"},
-    {"detail/remote/etcd/rpc.hpp", "pthread_atfork"},
-    {"detail/env/thread.hpp", "pthread_detach pthread_equal pthread_join pthread_self"},
-    {"detail/env/thread.ipp", "pthread_create pthread_sigmask"},
+    {"detail/env/os/thread_exit.hpp", "pthread_key_create pthread_setspecific"},
+    {"detail/env/os/keep_loaded.hpp", "dladdr dlerror dlopen"},
+    {"detail/env/os/process_events.hpp", "pthread_atfork"},
+    {"detail/env/posix/mapping.ipp", "mincore"},
+    {"detail/env/posix/thread.hpp", "pthread_detach pthread_equal pthread_join pthread_self"},
+    {"detail/env/posix/thread.ipp",
+     "pthread_attr_destroy pthread_attr_init pthread_attr_setstacksize pthread_create pthread_sigmask"},
 };
 
 // Checks calls of the form `::name(`, and that every thread is started by a function that reports failure.

@@ -99,6 +99,9 @@ inline bool may_name_policies(Text header) {
 inline bool may_include(Text header, Text other) {
     const Text from = area_of(header);
     const Text to = area_of(other);
+    constexpr Text lowest = "detail/env/os/";
+    if (other.starts_with(lowest)) return true;
+    if (header.starts_with(lowest)) return false;
     if (is_above_layers(header) || from == to || other == "version.hpp") return true;
     if (is_above_layers(other)) return !is_private(header) && other == std::string(from).append(".hpp");
     if (is_slot(to) && !other.ends_with("/concept.hpp") && !may_name_policies(header)) return false;

@@ -5,6 +5,7 @@
 #include "guest.hpp"
 #include "include_cycles.hpp"
 #include "lifetimes.hpp"
+#include "platform_layer.hpp"
 #include "separate_compilation.hpp"
 #include "tidy.hpp"
 #include <filesystem>
@@ -115,8 +116,10 @@ TEST_SUITE("the checks find what they look for") {
     TEST_CASE("a header may include only lower layers") {
         CHECK(including("core/batch.hpp", "core/bytes.hpp") == 0);
         CHECK(including("core/batch.hpp", "env/clock.hpp") == 1);
-        CHECK(including("env/posix.hpp", "core/bytes.hpp") == 0);
-        CHECK(including("env/posix.hpp", "detail/backend/backend.hpp") == 1);
+        CHECK(including("core/batch.hpp", "detail/env/os/scheduling.hpp") == 0);
+        CHECK(including("detail/env/os/scheduling.hpp", "core/bytes.hpp") == 1);
+        CHECK(including("env/system.hpp", "core/bytes.hpp") == 0);
+        CHECK(including("env/system.hpp", "detail/backend/backend.hpp") == 1);
         CHECK(including("detail/backend/backend.hpp", "env/clock.hpp") == 0);
         CHECK(including("detail/backend/backend.hpp", "log/concept.hpp") == 1);
         CHECK(including("log/mapped.hpp", "detail/engine/engine.hpp") == 1);
@@ -345,7 +348,8 @@ TEST_SUITE("the repository follows the rules") {
     TEST_CASE("each .ipp file is part of its header and of kvilt::compiled") {
         std::string sources;
         for (const File& file : files())
-            if (file.path.starts_with("include/kvilt/src/")) sources += file.text;
+            if (file.path.starts_with("include/kvilt/src/") || file.path.ends_with("system_sources.def"))
+                sources += file.text;
         expect_none([&sources](const File& file, std::size_t& checked) {
             if (!file.path.ends_with(".ipp")) return tidy::Violations{};
             ++checked;
@@ -389,6 +393,21 @@ TEST_SUITE("the repository follows the rules") {
             if (!file.is_header() || !file.is_cpp()) return tidy::Violations{};
             ++checked;
             return tidy::check_system_calls(file.below_kvilt(), file.text);
+        });
+    }
+
+    TEST_CASE("only the platform layer depends on the system or the compiler") {
+        for (const char* line :
+             {"#ifdef _WIN32", "#ifdef KVILT_MACOS", "#include <unistd.h>", "if (::close(file)) {}",
+              "return code == ENOSPC;", "x = errno;", "path = directory + \"/CURRENT\";", "at = path.rfind('/');",
+              "[[gnu::cold]] void f();", "return __builtin_clz(1'000);", "asm(\"\");", "#pragma GCC unroll 4"})
+            CHECK_MESSAGE(tidy::check_platform_layer("detail/engine/a.hpp", line).size() == 1, std::string(line));
+        CHECK(tidy::check_platform_layer("detail/env/a.hpp", "::close(__builtin_clz(EIO));").size() == 1);
+        CHECK(tidy::check_platform_layer("a.hpp", "f(\"EIO // __x\", 1'000 / 2, std::move(E)); // errno").empty());
+        expect_none([](const File& file, std::size_t& checked) {
+            if (!file.is_header() || file.path.ends_with(".cmake")) return tidy::Violations{};
+            ++checked;
+            return tidy::check_platform_layer(file.below_kvilt(), file.text);
         });
     }
 

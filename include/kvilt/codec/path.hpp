@@ -6,8 +6,10 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/codec/key_codec.hpp>
+#include <kvilt/core/path.hpp>
 #include <kvilt/detail/codec/stored_as.hpp>
 
+#include <algorithm>
 #include <filesystem>
 #include <string>
 #include <string_view>
@@ -15,10 +17,40 @@
 
 namespace kvilt {
 
+/// @cond
+namespace typed {
+
+// Stores a path in the same way on every system: in UTF-8, and with `/` as the separator.
+struct PathAsString {
+    using Stored = std::string;
+    static constexpr bool is_wide = sizeof(std::filesystem::path::value_type) != 1;
+
+    static std::string to_stored(const std::filesystem::path& path) {
+        std::string text = Path(path);
+        std::replace(text.begin(), text.end(), static_cast<char>(std::filesystem::path::preferred_separator), '/');
+        return text;
+    }
+    // Windows has no spelling for a name that Linux has stored in another encoding, or with a backslash.
+    static bool is_valid(const std::string& text) {
+        std::wstring wide;
+        return !is_wide || (!text.contains('\\') && detail::append_utf16(wide, text));
+    }
+    static std::filesystem::path from_stored(std::string&& text) {
+        if constexpr (!is_wide) return std::move(text);
+        std::wstring wide;
+        detail::append_utf16(wide, text);
+        return wide;
+    }
+};
+
+} // namespace typed
+/// @endcond
+
 /// Encodes a path one component at a time, so that keys compare as paths do.
 ///
 /// A directory is directly followed by its contents, and `a//b` is the same key as `a/b`. Paths are not otherwise
-/// normalized: `a/./b` and `a/b/` are different keys.
+/// normalized: `a/./b` and `a/b/` are different keys, and so are `a` and `A`. On Windows, a drive is stored as the
+/// first component, and paths on different drives may be ordered differently than `std::filesystem::path` orders them.
 template <>
 struct KeyCodec<std::filesystem::path> {
     /// The name under which collections record this codec.
@@ -28,25 +60,26 @@ struct KeyCodec<std::filesystem::path> {
 
     /// Appends the encoding of `key` to `to`.
     static void append(std::string& to, const std::filesystem::path& key) {
-        to.push_back(key.has_root_directory() ? '\1' : '\0');
-        const std::filesystem::path relative = key.relative_path();
-        for (const std::filesystem::path& component : relative) typed::append_escaped(to, component.native());
+        append_text(to, typed::PathAsString::to_stored(key));
     }
 
     /// Lets Query::prefix() select the path `text` and everything below it. Only whole components match, so `src`
     /// selects `src/main.cpp` but not `src2`. A trailing slash is ignored, and an empty `text` selects all paths.
     static void append_prefix(std::string& to, std::string_view text) {
-        while (text.size() > 1 && text.ends_with('/')) text.remove_suffix(1);
-        if (!text.empty()) append(to, text);
+        std::string generic(text);
+        std::replace(generic.begin(), generic.end(), static_cast<char>(std::filesystem::path::preferred_separator),
+                     '/');
+        while (generic.size() > 1 && generic.ends_with('/')) generic.pop_back();
+        if (!generic.empty()) append_text(to, generic);
     }
 
     /// Decodes a key.
     ///
-    /// @retval Errc::incompatible `bytes` is not the encoding of a path.
+    /// @retval Errc::incompatible `bytes` is not the encoding of a path, or this system cannot represent that path.
     static Result<std::filesystem::path> decode(Bytes bytes) {
         coding::Reader from(bytes);
         const auto absolute = from.fixed<std::uint8_t>();
-        if (!from.ok() || absolute > 1) return typed::malformed_key(bytes.size());
+        if (!from.ok() || absolute > (typed::PathAsString::is_wide ? 2 : 1)) return typed::malformed_key(bytes.size());
         std::string text(absolute, '/');
         for (std::string component; !from.done();) {
             const bool is_first = text.size() == absolute;
@@ -56,18 +89,27 @@ struct KeyCodec<std::filesystem::path> {
                 return typed::malformed_key(bytes.size());
             text.append(component).append(from.done() ? "" : "/");
         }
-        return std::filesystem::path(std::move(text));
+        if ((absolute == 2 && text.size() == 2) || !typed::PathAsString::is_valid(text))
+            return typed::malformed_key(bytes.size());
+        return typed::PathAsString::from_stored(std::move(text));
+    }
+
+private:
+    // The first byte counts the leading separators. Only on Windows do two differ from one: they start a network path.
+    static void append_text(std::string& to, std::string_view text) {
+        std::size_t at = text.find_first_not_of('/');
+        to.push_back(typed::PathAsString::is_wide && at == 2 ? '\2' : text.starts_with('/') ? '\1' : '\0');
+        while (at != text.npos) {
+            const std::size_t end = text.find('/', at);
+            typed::append_escaped(to, text.substr(at, end - at));
+            at = text.find_first_not_of('/', end);
+            if (end != text.npos && at == text.npos) typed::append_escaped(to, {});
+        }
     }
 };
 
 /// @cond
 namespace typed {
-
-struct PathAsString {
-    using Stored = std::string;
-    static const std::string& to_stored(const std::filesystem::path& path) noexcept { return path.native(); }
-    static std::filesystem::path from_stored(std::string&& text) { return std::move(text); }
-};
 
 template <>
 struct ValuePart<std::filesystem::path> : StoredAsPart<std::filesystem::path, PathAsString> {};

@@ -38,7 +38,7 @@ inline constexpr unsigned library_ticks_in = hash_shape<T>().own_ticks;
 
 // Returns the ticks that differ if `hash` is the schema hash of T with another standard library, and otherwise 0.
 template <BuiltInValue T>
-[[gnu::cold, gnu::noinline]] unsigned foreign_ticks_of(std::uint32_t hash) noexcept {
+[[KVILT_COLD, KVILT_NOINLINE]] unsigned foreign_ticks_of(std::uint32_t hash) noexcept {
     for (unsigned subset = library_ticks_in<T>; subset != 0; subset = (subset - 1) & library_ticks_in<T>) {
         SchemaHash foreign;
         foreign.foreign_ticks = subset;
@@ -110,11 +110,11 @@ struct ValueCodec<T> {
     }
 
 private:
-    [[gnu::cold, gnu::noinline]] static void report_mismatch(Result<void>& status) {
+    [[KVILT_COLD, KVILT_NOINLINE]] static void report_mismatch(Result<void>& status) {
         status = typed::schema_mismatch(typed::shape_of<T>());
     }
     // Keeps the error of a user-defined codec, if there is one.
-    [[gnu::cold, gnu::noinline]] static void report_malformed(std::size_t bytes, Result<void>& status) {
+    [[KVILT_COLD, KVILT_NOINLINE]] static void report_malformed(std::size_t bytes, Result<void>& status) {
         if (status) status = typed::malformed_value(bytes, typed::shape_of<T>());
     }
 };

@@ -574,7 +574,7 @@ private:
             return std::optional<RowKey>(std::in_place, collection_->rows(), encoded);
         }
     }
-    [[gnu::cold]] static std::unexpected<Error> key_out_of_range() {
+    [[KVILT_COLD]] static std::unexpected<Error> key_out_of_range() {
         return collections::key_out_of_range(typed::key_shape_of<Key>());
     }
 

@@ -98,10 +98,10 @@ struct Composition {
         /// left at their defaults into half of FileSystem::memory_limit_bytes(), and other stores have no budget.
         std::size_t memory_bytes_max = 0;
         /// The function to call for each Event. Setting it is a compile-time error unless the store is Monitored.
-        [[no_unique_address]] typename kvilt::detail::EventHookOf<M>::type on_event{};
+        [[KVILT_NO_UNIQUE_ADDRESS]] typename kvilt::detail::EventHookOf<M>::type on_event{};
         /// If true, a DefaultStore collects Metrics; `on_event` implies this. Other stores do not have this option.
-        [[no_unique_address]] std::conditional_t<kvilt::detail::OptionallyMonitored<M>, bool, kvilt::detail::NoSwitch>
-            metrics{};
+        [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<kvilt::detail::OptionallyMonitored<M>, bool,
+                                                       kvilt::detail::NoSwitch> metrics{};
         /// If true, opens the store for reading only. This fails with Errc::locked while a writer has the store open,
         /// and keeps writers from opening it. To read concurrently with a writer, use open_secondary().
         bool read_only = false;

@@ -8,7 +8,7 @@
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/write_options.hpp>
-#include <kvilt/detail/env/posix_clock.hpp>
+#include <kvilt/detail/env/system_clock.hpp>
 
 #include <algorithm>
 #include <condition_variable> // declares the std::chrono clocks, and compiles faster than <chrono>
@@ -56,7 +56,7 @@ struct Expiring {
 
     /// Returns the clock that an in-memory store uses if ExpiringOptions::clock is null.
     static const Clock& system_clock() {
-        static const kvilt::detail::PosixClock clock;
+        static const kvilt::detail::SystemClock clock;
         return clock;
     }
 

@@ -42,13 +42,13 @@ using BatchCompletion = Result<void> (*)(const Batch&, const BatchTarget&);
 /// @endcond
 
 /// @cond
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes);
 /// @endcond
 
 /// Checks the sizes of a key and a value, in bytes, against the store's limits.
 ///
 /// @retval Errc::invalid_argument The key exceeds 64 KiB or the value exceeds 1 GiB.
-[[gnu::always_inline]] inline Result<void> check_sizes(std::size_t key_bytes, std::size_t value_bytes) {
+[[KVILT_ALWAYS_INLINE]] inline Result<void> check_sizes(std::size_t key_bytes, std::size_t value_bytes) {
     if (key_bytes > key_bytes_max || value_bytes > value_bytes_max) return too_large(key_bytes, value_bytes);
     return {};
 }
@@ -204,7 +204,7 @@ private:
         add(record);
     }
 
-    [[gnu::cold]] KVILT_DECL void add_oversized(const Record& record);
+    [[KVILT_COLD]] KVILT_DECL void add_oversized(const Record& record);
 
     void append(const Record& record) {
         const std::size_t at = bytes_.size();

@@ -144,7 +144,7 @@ class KeyView {
 public:
     /// Refers to the bytes of `key`, which must outlive this view.
     template <class T>
-    [[gnu::always_inline]] KeyView(const T& key) { // NOLINT: intentionally implicit
+    [[KVILT_ALWAYS_INLINE]] KeyView(const T& key) { // NOLINT: intentionally implicit
         if constexpr (KeyStoredAsBytes<T>)
             bytes_ = key;
         else if constexpr (requires { KeyCodec<T>::view(key); }) // a byte span
@@ -155,7 +155,7 @@ public:
                           "types, or encode each key with kvilt::key<Type>(x).");
     }
     /// Returns the key's bytes.
-    [[gnu::always_inline]] operator Bytes() const noexcept { return bytes_; } // NOLINT
+    [[KVILT_ALWAYS_INLINE]] operator Bytes() const noexcept { return bytes_; } // NOLINT
 
 private:
     Bytes bytes_;

@@ -85,7 +85,7 @@ using Linked = Libraries<>;
 namespace kvilt::detail {
 
 // Says how to make an algorithm available, for an error message.
-[[gnu::cold]] inline const char* how_to_link(compression::Kind kind) noexcept {
+[[KVILT_COLD]] inline const char* how_to_link(compression::Kind kind) noexcept {
     return kind == compression::Kind::lz4 ? "link the CMake target kvilt::lz4, or build with -DKVILT_WITH_LZ4 -llz4"
                                           : "link the CMake target kvilt::zstd, or build with -DKVILT_WITH_ZSTD -lzstd";
 }

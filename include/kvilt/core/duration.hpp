@@ -36,7 +36,7 @@ private:
     static constexpr std::int64_t units_of(Rep ticks) noexcept {
         if constexpr (std::is_integral_v<Rep> && Factor::den == 1) {
             std::int64_t units = 0;
-            if (!__builtin_mul_overflow(ticks, Factor::num, &units)) return units;
+            if (!detail::product_overflows(ticks, Factor::num, units)) return units;
             return ticks > 0 ? count_max : -count_max;
         } else {
             if constexpr (std::is_floating_point_v<Rep>)

@@ -95,7 +95,8 @@ constexpr const char* name_of(Errc code) noexcept {
 struct Error {
     /// The kind of error.
     Errc code = Errc::io;
-    /// The `errno` of the failed system call, or 0 if there was none.
+    /// The `errno` of the failed system call, or 0 if there was none. On Windows, it is the nearest `errno` value, and
+    /// `subject` has the original code.
     int os_code = 0;
     /// The name of the operation that failed. Must point to a string with static storage duration.
     const char* operation = "";

@@ -2,8 +2,7 @@
 #pragma once
 
 #include <kvilt/core/error.hpp>
-
-#include <cstring>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 namespace kvilt {
 
@@ -16,7 +15,7 @@ KVILT_DECL std::string Error::message() const {
 
 KVILT_DECL std::string Error::reason() const {
     std::string text = subject;
-    if (os_code != 0) text.append(text.empty() ? "(" : " (").append(std::strerror(os_code)).append(")");
+    if (os_code != 0) text.append(text.empty() ? "(" : " (").append(detail::os::describe(os_code)).append(")");
     return text;
 }
 

@@ -63,7 +63,7 @@ struct Histogram {
         const std::uint64_t all = count();
         // <cmath> would slow down the build of every program that includes <kvilt/database.hpp>.
         const auto rank =
-            static_cast<std::uint64_t>(__builtin_ceil(std::clamp(share, 0.0, 1.0) * static_cast<double>(all)));
+            static_cast<std::uint64_t>(KVILT_MATH(ceil)(std::clamp(share, 0.0, 1.0) * static_cast<double>(all)));
         std::uint64_t seen = 0;
         for (std::size_t bucket = 0; bucket < buckets.size(); ++bucket) {
             seen += buckets[bucket];

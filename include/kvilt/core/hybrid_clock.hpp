@@ -80,7 +80,7 @@ public:
     ///
     /// @retval Errc::clock_ahead `time` is more than `drift_max` ahead of both `wall_us` and last(). The clock is
     ///     unchanged.
-    [[gnu::always_inline]] Result<void> observe(std::uint64_t time, std::uint64_t wall_us) {
+    [[KVILT_ALWAYS_INLINE]] Result<void> observe(std::uint64_t time, std::uint64_t wall_us) {
         const std::uint64_t time_us = time >> hybrid_counter_bits;
         if (time_us > wall_us && time_us - wall_us > drift_us_max_) [[unlikely]] {
             const std::uint64_t last_us = last() >> hybrid_counter_bits;
@@ -95,7 +95,7 @@ public:
     ///
     /// Unlike observe(), this never fails. Rejecting such a write would leave the replicas permanently different, and a
     /// client that had read it could not overwrite it.
-    [[gnu::always_inline]] void adopt(std::uint64_t time) noexcept {
+    [[KVILT_ALWAYS_INLINE]] void adopt(std::uint64_t time) noexcept {
         for (std::uint64_t last = this->last();
              last < time && !last_.compare_exchange_weak(last, time, std::memory_order_relaxed);) {
         }

@@ -4,6 +4,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/core/path.hpp>
 
 #include <algorithm>
 #include <compare>
@@ -40,7 +41,7 @@ struct NodeSpec {
     /// The node's data directory, which may be on any disk. If empty, a numbered subdirectory of the store is used.
     ///
     /// A directory is tied to the node's position in the list, so do not reorder the list.
-    std::string directory{};
+    Path directory{};
     /// The node's relative weight. Nodes receive keys in proportion to their capacity.
     double capacity = 1;
     /// The name of the node's rack. Racks with the same name at different sites are distinct.

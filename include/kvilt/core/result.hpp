@@ -19,7 +19,7 @@ template <>
 class std::bad_expected_access<kvilt::Error> : public std::bad_expected_access<void> {
 public:
     // Takes a reference, so that value() does not inline a copy or move of the error.
-    [[gnu::cold, gnu::noinline]] explicit bad_expected_access(const kvilt::Error& error)
+    [[KVILT_COLD, KVILT_NOINLINE]] explicit bad_expected_access(const kvilt::Error& error)
         : error_(error), text_(error_.message()) {}
 
     const char* what() const noexcept override { return text_.c_str(); }
@@ -160,23 +160,23 @@ public:
 };
 
 /// Creates an error that converts to any Result: `return failure(Errc::io, "read", path, errno);`. See Error.
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> failure(Errc code, const char* operation,
-                                                                   std::string subject = {}, int os_code = 0) {
+[[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> failure(Errc code, const char* operation,
+                                                                     std::string subject = {}, int os_code = 0) {
     return std::unexpected<Error>(Error{code, os_code, operation, std::move(subject)});
 }
 
 namespace detail {
 
 // Moves an error out of a Result. Marked cold, like failure(), to keep string operations out of line.
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> take_error(Error& error) noexcept {
+[[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> take_error(Error& error) noexcept {
     return std::unexpected<Error>(std::move(error));
 }
 
 // Replaces `result` with `error`. Unlike an assignment, this does not require the result's value to be assignable.
 template <class R>
-[[gnu::cold, gnu::noinline]] void set_error(R& result, Error& error) noexcept {
+[[KVILT_COLD, KVILT_NOINLINE]] void set_error(R& result, Error& error) noexcept {
     result.~R();
-    ::new (static_cast<void*>(__builtin_addressof(result))) R(take_error(error));
+    ::new (static_cast<void*>(KVILT_ADDRESS_OF(result))) R(take_error(error));
 }
 
 } // namespace detail

@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/core/path.hpp>
 #include <kvilt/database/options.hpp>
 #include <kvilt/detail/database/backend_adapter.hpp>
 #include <kvilt/detail/database/erased_backend.hpp>
@@ -104,7 +105,7 @@ private:
         return Owner();
     }
 
-    [[gnu::always_inline]] Result<void> check_usable(detail::Access access = {}) const {
+    [[KVILT_ALWAYS_INLINE]] Result<void> check_usable(detail::Access access = {}) const {
         return backend_.check(access);
     }
 
@@ -146,7 +147,7 @@ public:
     /// @retval Errc::full There is not enough disk space or memory.
     /// @retval Errc::io A file operation failed.
     template <class Libraries = compression::Linked>
-    [[nodiscard]] static Result<Database> open(const std::string& directory, const DatabaseOptions& options = {}) {
+    [[nodiscard]] static Result<Database> open(const Path& directory, const DatabaseOptions& options = {}) {
         return open_with(directory, options, Libraries::codecs);
     }
 

@@ -22,10 +22,10 @@ struct Environment {
     Executor* executor = nullptr; ///< Runs background work such as flushes and compactions.
     Random* random = nullptr;     ///< Supplies store identities and seeds.
 
-    /// Returns the default environment: POSIX files, the system clocks and a pool of threads that all stores share.
+    /// Returns the default environment: the system's files and clocks, and a pool of threads that all stores share.
     ///
     /// The objects behind it are shared by the whole process and are never destroyed, so stores with static lifetime
-    /// can use them during exit. This function is defined in `kvilt/env/posix.hpp`, which the file-backed policies
+    /// can use them during exit. This function is defined in `kvilt/env/system.hpp`, which the file-backed policies
     /// include and in-memory stores do not need.
     static Environment system();
 };

@@ -57,8 +57,8 @@ public:
 /// @cond
 namespace detail {
 // Starts `worker` unless it is running already. The library calls Executor::start() only through this function.
-[[gnu::cold]] inline Result<void> start_worker(std::unique_ptr<Worker>& worker, Executor& executor,
-                                               std::function<void()> task) {
+[[KVILT_COLD]] inline Result<void> start_worker(std::unique_ptr<Worker>& worker, Executor& executor,
+                                                std::function<void()> task) {
     KVILT_TRY_BLOCK {
         if (worker == nullptr) worker = executor.start(std::move(task));
     }

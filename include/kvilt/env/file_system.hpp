@@ -8,6 +8,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/env/paths.hpp>
 
 #include <cerrno>
 #include <memory>
@@ -28,7 +29,7 @@ enum class OpenMode : std::uint8_t {
 /// Selects how File::map() maps a file.
 enum class MapMode : std::uint8_t {
     read,  ///< A shared, read-only mapping.
-    write, ///< A shared, writable mapping. Writes change the file, and File::sync() makes them durable.
+    write, ///< A shared, writable mapping. Writes change the file; see Mapping::flush() for durability.
     copy,  ///< A private, copy-on-write mapping. Writes never reach the file.
 };
 
@@ -65,6 +66,16 @@ public:
     /// @return false if the implementation knows that there was nothing to do, for example because the pages were
     ///     already in memory.
     virtual bool advise(Advice advice, std::size_t offset, std::size_t count) const noexcept = 0;
+
+    /// Hands the writes to the `count` bytes at `offset` over to the file, so that the next File::sync() makes them
+    /// durable, as `FlushViewOfFile` does. The range may extend past the mapping. The default does nothing, which is
+    /// right only if File::sync() covers mappings anyway, as on Linux.
+    ///
+    /// @retval Errc::full The disk is full or the quota is exhausted.
+    /// @retval Errc::io The pages could not be written.
+    virtual Result<void> flush([[maybe_unused]] std::size_t offset, [[maybe_unused]] std::size_t count) const {
+        return {};
+    }
 };
 
 /// An open file, created by FileSystem::open().
@@ -103,7 +114,8 @@ public:
     /// @retval Errc::full The disk is full or the quota is exhausted.
     /// @retval Errc::io The file is read-only or the write failed.
     virtual Result<void> write_direct(std::uint64_t offset, Bytes bytes) { return write_at(offset, bytes); }
-    /// Makes the contents and the length of the file durable, including writes through shared mappings.
+    /// Makes the contents and the length of the file durable. Writes through a shared mapping are included
+    /// only after Mapping::flush().
     ///
     /// After a failure, any byte written since the last successful sync may or may not be durable.
     ///
@@ -141,7 +153,8 @@ public:
     /// reserve() to allocate disk space.
     ///
     /// @retval Errc::full The disk is full or the quota is exhausted.
-    /// @retval Errc::io The file is read-only, or the call failed for another reason.
+    /// @retval Errc::io The file is read-only, or the call failed for another reason. Truncating a mapped file may fail
+    ///     with `EBUSY`, as it does on Windows.
     virtual Result<void> resize(std::uint64_t bytes) = 0;
     /// Extends the file with zeros to at least `bytes` and allocates the disk space. Never shrinks the file.
     ///
@@ -204,7 +217,8 @@ KVILT_DECL std::string lexically_normal(std::string_view path);
 /// The interface through which a store accesses files and directories; see Environment.
 ///
 /// Implement it to run kvilt on other storage or to intercept I/O, and test the implementation with
-/// laws::check_file_system(). Implementations must be thread-safe. Paths use `/` as the separator.
+/// laws::check_file_system(). Implementations must be thread-safe. Paths are UTF-8, and use `/` as the separator
+/// on every system.
 ///
 /// Creating, renaming, linking or removing a file is durable only after sync_directory() on its parent directory.
 ///
@@ -224,13 +238,18 @@ public:
     /// @retval Errc::full There is no space for a new file.
     /// @retval Errc::io The path is not a regular file, or the call failed for another reason.
     virtual Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) = 0;
-    /// Removes a file or an empty directory. Open handles and mappings of a removed file remain readable.
+    /// Removes a file or an empty directory. Open handles and mappings of a removed file remain readable, and its name
+    /// can be used again at once. Removing a directory may fail with `EBUSY` while such a file is open, or while
+    /// open_directory() holds it.
     ///
     /// @retval Errc::not_found The path does not exist.
     /// @retval Errc::io The directory is not empty, or the call failed for another reason. For a non-empty directory,
     ///     Error::os_code must be `ENOTEMPTY` or `EEXIST`, because remove_tree() relies on it.
     virtual Result<void> remove(const std::string& path) = 0;
-    /// Atomically renames a file or directory, replacing `to` if it exists.
+    /// Atomically renames a file or directory. If both are files, `from` replaces `to`.
+    ///
+    /// As on Windows, the call may fail with `EBUSY` if `to` is open or mapped, or if `from` is a directory in which
+    /// anything is open.
     ///
     /// @retval Errc::not_found `from` or the parent directory of `to` does not exist.
     /// @retval Errc::full There is no space for the new directory entry.
@@ -287,13 +306,14 @@ public:
     /// Returns a file system that holds `directory` open, in the style of `openat`.
     ///
     /// In the returned file system, paths that begin with `directory` keep referring to the directory that is there
-    /// now, even if it is later moved or replaced. Other paths are resolved as usual. The returned object may outlive
-    /// this one.
+    /// now, even if it is later moved or replaced. An implementation may achieve that by refusing to move it. Other
+    /// paths are resolved as usual. The returned object may outlive this one.
     ///
     /// @retval Errc::not_found The directory does not exist.
     /// @retval Errc::io The directory could not be opened.
     virtual Result<std::unique_ptr<FileSystem>> open_directory(const std::string& directory) const = 0;
-    /// Resolves `path` against the current working directory. The default returns `path` unchanged.
+    /// Resolves `path` against the current working directory, and converts it to the separator `/`. The default returns
+    /// `path` unchanged.
     virtual std::string absolute(const std::string& path) const { return path; }
     /// Returns the identity of the file or directory at `path`, following symbolic links.
     ///
@@ -328,6 +348,14 @@ public:
 /// Returns whether `path` is `directory` itself or a path inside it. The paths are compared as strings, without
 /// normalization.
 KVILT_DECL bool is_within(std::string_view path, std::string_view directory) noexcept;
+
+/// @cond
+namespace detail {
+// Like is_within(), but also recognizes another spelling of `directory`: a link, or other case on macOS and Windows.
+// Only the start of `path` needs to exist.
+KVILT_DECL bool lies_within(const FileSystem& files, const std::string& path, const std::string& directory);
+} // namespace detail
+/// @endcond
 
 /// Recursively removes a file or directory, like `rm -r`. Symbolic links are removed and never followed. `path` must
 /// not end with a slash.

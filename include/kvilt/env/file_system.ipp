@@ -11,8 +11,9 @@ KVILT_DECL void File::start_writeback(std::uint64_t offset, std::uint64_t count)
 }
 
 KVILT_DECL std::string lexically_normal(std::string_view path) {
+    const std::string_view root = detail::root_of(path);
     std::string normal; // every component has a leading slash
-    for (std::size_t at = 0, end = 0; at < path.size(); at = end + 1) {
+    for (std::size_t at = root.size(), end = 0; at < path.size(); at = end + 1) {
         end = path.find('/', at) == path.npos ? path.size() : path.find('/', at);
         const std::string_view part = path.substr(at, end - at);
         if (part == "..")
@@ -20,7 +21,7 @@ KVILT_DECL std::string lexically_normal(std::string_view path) {
         else if (!part.empty() && part != ".")
             normal.append("/").append(part);
     }
-    return path.starts_with('/') ? normal : normal.erase(0, 1);
+    return root.empty() ? normal.erase(0, 1) : normal.insert(0, root.substr(0, root.size() - root.ends_with('/')));
 }
 
 KVILT_DECL Result<FileId> FileSystem::identify(const std::string& path) const {
@@ -32,6 +33,14 @@ KVILT_DECL Result<FileId> FileSystem::identify(const std::string& path) const {
 KVILT_DECL bool is_within(std::string_view path, std::string_view directory) noexcept {
     return path.starts_with(directory) &&
            (path.size() == directory.size() || path[directory.size()] == '/' || directory.ends_with('/'));
+}
+
+KVILT_DECL bool detail::lies_within(const FileSystem& files, const std::string& path, const std::string& directory) {
+    if (is_within(path, directory)) return true;
+    const auto wanted = files.identify(directory);
+    for (Bytes start = path; wanted && start.size() > root_of(start).size(); start = directory_of(start))
+        if (files.identify(std::string(start)) == *wanted) return true;
+    return wanted && !root_of(path).empty() && files.identify(std::string(root_of(path))) == *wanted; // a mapped drive
 }
 
 KVILT_DECL Result<void> remove_tree(FileSystem& files, const std::string& path) {

@@ -12,7 +12,7 @@
 
 namespace kvilt {
 
-/// The default Executor, whose workers share a pool of threads. All signals are blocked on those threads.
+/// The default Executor, whose workers share a pool of threads. On Linux and macOS, all signals are blocked on them.
 ///
 /// The pool has a thread for each task that is running, and between one and eight idle ones. It grows as needed, so a
 /// task that hangs delays no other, unless the system refuses to create a thread. The last worker to be destroyed joins

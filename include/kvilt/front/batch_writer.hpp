@@ -18,7 +18,7 @@ inline Result<void> refuse_on_error(Batch& batch, Result<void> added) {
     return added;
 }
 
-[[gnu::cold]] inline std::unexpected<Error> sync_in_batch() {
+[[KVILT_COLD]] inline std::unexpected<Error> sync_in_batch() {
     return failure(
         Errc::invalid_argument, "add to batch",
         "a batch is synced as a whole: pass .sync to apply(), or omit it in a bulk load, whose commit() always syncs");

@@ -105,7 +105,7 @@ private:
         return found;
     }
 
-    [[gnu::cold, gnu::noinline]] void throw_not_on_entry() const {
+    [[KVILT_COLD, KVILT_NOINLINE]] void throw_not_on_entry() const {
         source_.status().value();
         Result<void>(failure(Errc::invalid_argument, "read cursor",
                              "the cursor is not on an entry: move it first, and check that valid() is true"))

@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/core/path.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 
@@ -111,7 +112,7 @@ public:
     /// @retval Errc::io A file operation failed.
     /// @retval Errc::corruption A file of the store is damaged.
     /// @retval Errc::closed The store is closed.
-    [[nodiscard]] Result<void> checkpoint(const std::string& directory) {
+    [[nodiscard]] Result<void> checkpoint(const Path& directory) {
         static_assert(offers(Capability::checkpoints),
                       "kvilt: checkpoint() needs an on-disk store without replication. Use <kvilt/backup.hpp> for a "
                       "ring, or <kvilt/copy.hpp> for any store.");

@@ -144,7 +144,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
     template <class Use, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard, gnu::always_inline]] Answer<bool> view(KeyView key, Use&& use, Level level = {}) const {
+    [[nodiscard, KVILT_ALWAYS_INLINE]] Answer<bool> view(KeyView key, Use&& use, Level level = {}) const {
         KVILT_TRY(check_readable(key));
         auto at = read_at(level);
         [[maybe_unused]] const auto guard = guard_callback(at);
@@ -313,16 +313,16 @@ protected:
     static constexpr std::nullptr_t read_point() noexcept { return nullptr; }
 
 private:
-    [[gnu::always_inline]] const Derived& self() const noexcept { return static_cast<const Derived&>(*this); }
-    [[gnu::always_inline]] const auto& backend() const { return detail::BackendAccess::backend(self()); }
+    [[KVILT_ALWAYS_INLINE]] const Derived& self() const noexcept { return static_cast<const Derived&>(*this); }
+    [[KVILT_ALWAYS_INLINE]] const auto& backend() const { return detail::BackendAccess::backend(self()); }
 
-    [[gnu::always_inline]] Result<void> check_readable(Bytes key) const {
+    [[KVILT_ALWAYS_INLINE]] Result<void> check_readable(Bytes key) const {
         KVILT_TRY(detail::BackendAccess::check(self(), detail::Access::read));
         return check_no_row_key(key);
     }
 
     template <class Level>
-    [[gnu::always_inline]] auto read_at(Level level) const {
+    [[KVILT_ALWAYS_INLINE]] auto read_at(Level level) const {
         using B = detail::BackendIn<Derived>;
         return ReadAtOf<B>{self().read_point(), detail::level_of<B>(level)};
     }
@@ -331,7 +331,7 @@ private:
     // needs no guard, because the read already holds an epoch pin. The pin keeps the record alive and tells close()
     // that a read is in progress.
     template <class At>
-    [[gnu::always_inline]] auto guard_callback([[maybe_unused]] At& at) const {
+    [[KVILT_ALWAYS_INLINE]] auto guard_callback([[maybe_unused]] At& at) const {
         using B = detail::BackendIn<Derived>;
         if constexpr (Provides<B, Capability::in_transaction>) {
             // If the callback overwrites the key, the transaction frees the old value immediately unless a snapshot can

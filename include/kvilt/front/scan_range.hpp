@@ -69,13 +69,13 @@ public:
     void seek(Bytes key) {
         if (is_open()) lease_.unchecked().seek(key);
     }
-    [[gnu::always_inline]] bool next() { return is_open() && lease_.unchecked().next(); }
-    [[gnu::always_inline]] bool prev() { return is_open() && lease_.unchecked().prev(); }
+    [[KVILT_ALWAYS_INLINE]] bool next() { return is_open() && lease_.unchecked().next(); }
+    [[KVILT_ALWAYS_INLINE]] bool prev() { return is_open() && lease_.unchecked().prev(); }
     Result<void> status() const { return is_open() ? Result<void>(lease_.unchecked().status()) : lease_.check(); }
 
     // Calls step(cursor) on the wrapped cursor until it returns false or the store is closed.
     template <class Step>
-    [[gnu::always_inline]] void repeat(Step step) {
+    [[KVILT_ALWAYS_INLINE]] void repeat(Step step) {
         lease_.repeat(step);
     }
 
@@ -90,13 +90,13 @@ private:
 template <class Make>
 LeasedCursor(const std::shared_ptr<Lifetime>&, Make make) -> LeasedCursor<decltype(make())>;
 
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> scan_has_begun() {
+[[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> scan_has_begun() {
     return failure(Errc::invalid_argument, "scan",
                    "a scan can be read only once, and this one has already begun: call scan() again for each loop");
 }
 
 template <class Visitor, class... Arguments>
-[[gnu::always_inline]] inline bool wants_more(Visitor& visit, Arguments&&... arguments) {
+[[KVILT_ALWAYS_INLINE]] inline bool wants_more(Visitor& visit, Arguments&&... arguments) {
     if constexpr (std::is_void_v<decltype(visit(std::forward<Arguments>(arguments)...))>)
         return visit(std::forward<Arguments>(arguments)...), true;
     else
@@ -107,7 +107,7 @@ template <class Visitor, class... Arguments>
 template <class T>
 struct VisitorArgument {
     using Decoded = T;
-    [[gnu::always_inline]] static T&& from(T& decoded) noexcept { return static_cast<T&&>(decoded); }
+    [[KVILT_ALWAYS_INLINE]] static T&& from(T& decoded) noexcept { return static_cast<T&&>(decoded); }
 };
 // A string reuses the memory of the previous entry, unless the visitor moved from it or it is much too large.
 template <>
@@ -134,13 +134,13 @@ using ScanDecoded = typename VisitorArgument<T>::Decoded;
 // The loop of ScanRange::for_each(). It is always inlined so that, when `direction` is a constant, the compiler can
 // remove the direction check from each step.
 template <class Key, class Value, class Leased, class Visitor>
-[[gnu::always_inline]] inline Result<void> visit_entries(Leased& leased, Direction direction, Visitor& visit) {
+[[KVILT_ALWAYS_INLINE]] inline Result<void> visit_entries(Leased& leased, Direction direction, Visitor& visit) {
     using KeyOrBytes = std::conditional_t<std::is_void_v<Key>, Bytes, Key>;
     VisitorArgument<KeyOrBytes> keys;
     VisitorArgument<Value> values;
     std::optional<Result<void>> stopped;
     const auto stop = [&](Result<void> result) { return stopped = std::move(result), false; };
-    leased.repeat([&](auto& cursor) __attribute__((always_inline)) {
+    leased.repeat([&](auto& cursor) KVILT_INLINE_LAMBDA {
         if (!detail::step(cursor, direction)) return false;
         auto key = decode_key<ScanDecoded<KeyOrBytes>>(cursor.key());
         if (!key) return stop(std::unexpected(std::move(key).error()));

@@ -266,11 +266,11 @@ public:
     }
 
 private:
-    [[gnu::always_inline]] Derived& self() noexcept { return static_cast<Derived&>(*this); }
-    [[gnu::always_inline]] auto& backend() { return detail::BackendAccess::backend(self()); }
+    [[KVILT_ALWAYS_INLINE]] Derived& self() noexcept { return static_cast<Derived&>(*this); }
+    [[KVILT_ALWAYS_INLINE]] auto& backend() { return detail::BackendAccess::backend(self()); }
     static constexpr bool in_transaction() { return Provides<detail::BackendIn<Derived>, Capability::in_transaction>; }
 
-    [[gnu::always_inline]] Result<void> check_writable() {
+    [[KVILT_ALWAYS_INLINE]] Result<void> check_writable() {
         return detail::BackendAccess::check(self(), detail::Access::write);
     }
 
@@ -280,7 +280,7 @@ private:
 
     // The common path of all single-key writes. Passing NoValue erases the key.
     template <class Value, class Condition, class Options>
-    [[gnu::always_inline]] auto write(Bytes key, const Value& value, Condition condition, const Options& options) {
+    [[KVILT_ALWAYS_INLINE]] auto write(Bytes key, const Value& value, Condition condition, const Options& options) {
         constexpr bool possible =
             std::same_as<Condition, Always> || Provides<detail::BackendIn<Derived>, Capability::conditional_writes>;
         static_assert(possible,
@@ -295,8 +295,8 @@ private:
     }
 
     template <class Value, class Condition, class Options, class Self = Derived>
-    [[gnu::always_inline]] ResultOfWrite<Condition, Self> check_and_write(Bytes key, const Value& value,
-                                                                          Condition condition, const Options& options) {
+    [[KVILT_ALWAYS_INLINE]] ResultOfWrite<Condition, Self>
+    check_and_write(Bytes key, const Value& value, Condition condition, const Options& options) {
         KVILT_TRY(check_writable());
         KVILT_TRY(check_no_row_key(key));
         if constexpr (std::same_as<Value, NoValue>)
@@ -306,8 +306,8 @@ private:
     }
 
     template <class Condition, class Options, class Self = Derived>
-    [[gnu::always_inline]] ResultOfWrite<Condition, Self> write_bytes(Bytes key, std::optional<Bytes> value,
-                                                                      Condition condition, const Options& options) {
+    [[KVILT_ALWAYS_INLINE]] ResultOfWrite<Condition, Self> write_bytes(Bytes key, std::optional<Bytes> value,
+                                                                       Condition condition, const Options& options) {
         if constexpr (in_transaction())
             KVILT_TRY(check_sizes(key.size(), value ? value->size() : 0)); // fail now rather than at commit
         return backend().write(key, value, condition, options);
@@ -316,9 +316,9 @@ private:
     // Called when the stored bytes differ from `expected`. Handles two special cases: the stored value may be equal to
     // `expected` but use an older encoding, or it may have a different type.
     template <class Expected, class Options>
-    [[gnu::noinline]] Result<bool> after_mismatch(Bytes key, [[maybe_unused]] Bytes expected,
-                                                  [[maybe_unused]] Bytes desired,
-                                                  [[maybe_unused]] const Options& options) {
+    [[KVILT_NOINLINE]] Result<bool> after_mismatch(Bytes key, [[maybe_unused]] Bytes expected,
+                                                   [[maybe_unused]] Bytes desired,
+                                                   [[maybe_unused]] const Options& options) {
         using Codec = ValueCodec<Expected>;
         if constexpr (requires { requires Codec::unnamed_schema != Codec::schema; }) {
             std::string older(expected); // kvilt 0.6 hashed variants with named alternatives differently

@@ -30,6 +30,7 @@ public:
         return appends_ ? file.write_at(from, {data_ + from, count}) : Result<void>();
     }
     Result<void> flush(File&) noexcept { return {}; }
+    Result<void> flush_view(std::size_t begin, std::size_t end) const { return mapping_->flush(begin, end - begin); }
     void reopen(std::size_t) noexcept {}
     void file_replaced(std::size_t) noexcept {}
     bool release_descriptor(File& file) const noexcept { return !appends_ && file.release_descriptor(*mapping_); }
@@ -91,10 +92,11 @@ private:
 /// shared with log::Written and log::Buffered, so you can switch between these policies when you reopen a store.
 ///
 /// Commits go through the mapping only where a full disk cannot make them fail (see File::overwrites_in_place()), as on
-/// ext4 and tmpfs. On Btrfs, XFS, ZFS and unknown file systems, each commit makes a write call, like log::Written.
+/// ext4, tmpfs and NTFS. On Btrfs, XFS, ZFS, APFS and unknown file systems, each commit makes a write call, like
+/// log::Written.
 ///
-/// If the disk fails to read a mapped page, the process receives `SIGBUS` instead of an error. Use log::Written if that
-/// is a concern.
+/// If the disk fails to read a mapped page, the process receives `SIGBUS` (on Windows, `EXCEPTION_IN_PAGE_ERROR`)
+/// instead of an error. Use log::Written if that is a concern.
 struct Mapped {
     /// The sync mode and segment sizes, shared by all file-backed logs.
     using Options = log::Options;

@@ -267,7 +267,8 @@ private:
     kvilt::detail::ZeroedPages pooled_pages() {
         if (pool_.empty()) {
             spare_ = {};
-            const bool is_piece = pooled_bytes_ >= piece_bytes_min && 1_MiB % pooled_bytes_ == 0;
+            const bool is_piece =
+                kvilt::detail::ZeroedPages::can_split && pooled_bytes_ >= piece_bytes_min && 1_MiB % pooled_bytes_ == 0;
             if (!is_piece || pool_bytes_max_ < 2_MiB) return kvilt::detail::ZeroedPages(pooled_bytes_);
             kvilt::detail::ZeroedPages block(std::min(pool_bytes_max_ / 2_MiB * 2_MiB, block_bytes_max));
             while (block.bytes() != 0) pool_.push_back(block.take_back(pooled_bytes_));

@@ -104,7 +104,7 @@ public:
         if (!Base::sync(*first, *last)) return;
         for (const SegmentNumber number : numbers)
             if (const auto segment = shared(number); segment != nullptr && segment->number == number)
-                history_.keep(number, segment->path, {segment->memory.data(), segment->end.load()});
+                history_.keep(number, segment->current_path(), {segment->memory.data(), segment->end.load()});
         static_cast<void>(this->context().environment.files->sync_directory(this->context().directory));
     }
 
@@ -127,9 +127,12 @@ public:
             const std::lock_guard lock(freed_mutex_);
             freed.swap(freed_);
         }
-        for (const auto& segment : freed) history_.truncate({segment->number, segment->end.load()});
-        freed.clear();
         Base::remove_freed();
+        for (auto& segment : freed) {
+            const SealedSegment archived{segment->number, segment->end.load()};
+            segment.reset(); // Windows cannot truncate a mapped file
+            history_.truncate(archived);
+        }
     }
 
     std::size_t disk_bytes() const noexcept { return Base::disk_bytes() + history_.bytes(); }

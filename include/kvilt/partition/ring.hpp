@@ -22,9 +22,8 @@ public:
     // The points of a node depend only on its number and capacity, so they do not move when other nodes join or leave.
     KVILT_DECL RingPoints(const NodeList& nodes, std::size_t virtual_nodes);
 
-    // Uses the compiler's builtin for rounding, because <cmath> is slow to compile.
     static double count_of(const NodeSpec& node, std::size_t virtual_nodes) {
-        return __builtin_round(static_cast<double>(virtual_nodes) * node.capacity);
+        return KVILT_MATH(round)(static_cast<double>(virtual_nodes) * node.capacity);
     }
 
     std::size_t size() const noexcept { return node_.size(); }

@@ -3,7 +3,8 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/env/posix.hpp>
+#include <kvilt/core/path.hpp>
+#include <kvilt/env/system.hpp>
 
 #include <string>
 
@@ -15,7 +16,7 @@ struct SalvageOptions {
     ///
     /// salvage() uses this copy only if the catalogue, which records the names and types of all maps and tables, is
     /// lost together with its redundant copy. No other data is taken from it.
-    std::string older_copy{};
+    Path older_copy{};
     /// Whether to do without the maps and tables whose catalogue entries cannot be recovered.
     ///
     /// By default, a store with such a loss refuses to create collections, with Errc::corruption, because `open()`

@@ -13,7 +13,7 @@ KVILT_DECL std::uint32_t LevelLimits::runs_max(std::uint32_t level, std::uint32_
 KVILT_DECL std::uint64_t LevelLimits::bytes_max(std::uint32_t level) const noexcept {
     std::uint64_t bytes = level_bytes_base;
     for (std::uint32_t at = 1; at < level; ++at)
-        if (__builtin_mul_overflow(bytes, std::uint64_t{ratio}, &bytes)) return ~std::uint64_t{0};
+        if (kvilt::detail::product_overflows(bytes, std::uint64_t{ratio}, bytes)) return ~std::uint64_t{0};
     return bytes;
 }
 

@@ -8,7 +8,7 @@
 #include <kvilt/detail/table/bulk_run.hpp>
 #include <kvilt/detail/table/expiring_retention.hpp>
 #include <kvilt/detail/table/tables.hpp>
-#include <kvilt/env/posix.hpp> // the default environment
+#include <kvilt/env/system.hpp> // the default environment
 #include <kvilt/table/filter_locator.hpp>
 
 #include <cstddef>

@@ -60,12 +60,12 @@ public:
 
 private:
     // Not inlined, so that the read path of an uncompressed store stays small.
-    [[gnu::noinline]] Result<BlockView> cached_block(const FileParts& parts, std::size_t block, Pin& pin,
-                                                     reads::CacheUse use) const {
+    [[KVILT_NOINLINE]] Result<BlockView> cached_block(const FileParts& parts, std::size_t block, Pin& pin,
+                                                      reads::CacheUse use) const {
         return cached_.block(parts, block, pin, use);
     }
-    [[gnu::noinline]] Result<void> cached_entry(const FileParts& parts, std::uint64_t address, Bytes key,
-                                                Record& record, Pin& pin) const {
+    [[KVILT_NOINLINE]] Result<void> cached_entry(const FileParts& parts, std::uint64_t address, Bytes key,
+                                                 Record& record, Pin& pin) const {
         return cached_.entry(parts, address, key, record, pin);
     }
 

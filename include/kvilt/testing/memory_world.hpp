@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/env/environment.hpp>
 #include <kvilt/env/manual_clock.hpp>
 #include <kvilt/env/manual_executor.hpp>
@@ -35,6 +36,7 @@ public:
         /// The maximum size of a file in bytes. Each open file reserves this much address space.
         std::size_t file_bytes_max = 1_GiB;
         ManualExecutor::Mode workers = ManualExecutor::Mode::on_demand; ///< Determines when background tasks run.
+        FileRules rules = FileRules::posix; ///< What may be done to open and mapped files, and what a sync covers.
     };
 
     /// Creates a world with an empty disk and the default options.
@@ -149,8 +151,8 @@ private:
         -> Result<decltype(act(std::declval<memory::Content&>()))> {
         const std::lock_guard lock(disk_->mutex);
         const memory::NodePtr node = disk_->tree.find(path);
-        if (!node) return detail::os_failure(operation, path, ENOENT);
-        if (node->is_directory()) return detail::os_failure(operation, path, EISDIR);
+        if (!node) return detail::os_failure(operation, path, detail::os::not_found);
+        if (node->is_directory()) return detail::os_failure(operation, path, detail::os::is_directory);
         return act(*node->content);
     }
 

@@ -1,6 +1,7 @@
 // Definitions for memory_world.hpp.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 namespace kvilt {
@@ -8,6 +9,7 @@ namespace kvilt {
 KVILT_DECL MemoryWorld::MemoryWorld(const Options& options)
     : options_(options), executor_(clock_, options.workers), random_(options.seed) {
     disk_->capacity_bytes = options.capacity_bytes;
+    disk_->rules = options.rules;
     disk_->file_bytes_max = options.file_bytes_max;
 }
 
@@ -88,7 +90,7 @@ KVILT_DECL Result<void> MemoryWorld::replace(const std::string& path, Bytes byte
                          content.write(0, bytes, memory::unlimited);
                          return content.sync(memory::unlimited);
                      }));
-    if (!fits) return detail::os_failure("replace", path, EFBIG);
+    if (!fits) return detail::os_failure("replace", path, detail::os::file_too_large);
     return {};
 }
 
@@ -117,7 +119,7 @@ KVILT_DECL Result<void> MemoryWorld::create_durable(const std::string& path) {
     const std::size_t slash = path.rfind('/');
     const std::string parent = slash == std::string::npos ? "" : path.substr(0, slash);
     const memory::NodePtr directory = disk_->tree.find(parent);
-    if (!directory || !directory->is_directory()) return detail::os_failure("replace", path, ENOENT);
+    if (!directory || !directory->is_directory()) return detail::os_failure("replace", path, detail::os::not_found);
     auto file = std::make_shared<memory::Node>();
     file->content = std::make_shared<memory::Content>(disk_->file_bytes_max);
     memory::Tree::make_durable(*directory, path.substr(slash + 1), file);

@@ -2,7 +2,7 @@
 // every composition must produce the same digest of results. The digest for the first seed is hard-coded here.
 #pragma once
 
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

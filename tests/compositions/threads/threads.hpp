@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/store.hpp>
 
 #include <doctest/doctest.h>

@@ -59,6 +59,15 @@ struct PlantedStore : Ledger {
     }
 };
 
+// A mapped WAL that relies on File::sync() alone.
+struct UnflushedLog : log::Mapped {
+    struct Memory : log::detail::MappedMemory {
+        static Result<void> flush_view(std::size_t, std::size_t) { return {}; }
+    };
+    template <ThreadsTag Threads>
+    using Log = log::detail::SegmentLog<Threads, Memory>;
+};
+
 const Ledger::Options planted_options{.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB}};
 
 } // namespace
@@ -73,6 +82,16 @@ TEST_CASE("the crash tester finds a skipped sync and reproduces it from the cras
         {.store = planted_options, .value_bytes_max = 100, .only_point = all_points.violation_point()});
     CHECK(one_point.run() == violation);
     CHECK(one_point.crash_states() < all_points.crash_states());
+}
+
+TEST_CASE("a missing flush of a mapped view is found under Windows' rules and only there") {
+    using Tester = sim::StoreCrashTester<Store<memtable::Art<>, UnflushedLog>>;
+    Tester::Options options{.store = {.log = planted_options.log}, .actions = 60, .value_bytes_max = 100};
+    CHECK(Tester(options).run() == "");
+    options.rules = FileRules::windows;
+    const std::string violation = Tester(options).run();
+    CHECK_MESSAGE(violation.contains("; crashed "), violation);
+    MESSAGE(violation);
 }
 
 TEST_CASE("the crash tester finds failing calls, wrong scans and stores that are unusable after recovery") {

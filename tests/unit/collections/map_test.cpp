@@ -8,9 +8,12 @@
 #include "../env/temporary_directory.hpp"
 #include "world.hpp"
 #include <atomic>
-#include <sys/wait.h>
 #include <thread>
+
+#ifndef _WIN32
+#include <sys/wait.h>
 #include <unistd.h>
+#endif
 
 using namespace kvilt;
 using namespace collections_test;
@@ -274,6 +277,7 @@ TEST_CASE("a copy taken during map creation never assigns that map's entries to 
     }
 }
 
+#ifndef _WIN32
 TEST_CASE("a forked child cannot change the maps of its parent") {
     const TemporaryDirectory directory;
     auto store = SharedTree::open(directory / "store").value();
@@ -293,3 +297,4 @@ TEST_CASE("a forked child cannot change the maps of its parent") {
     CHECK(status == 0);
     CHECK(map.get(1).value() == 1);
 }
+#endif

@@ -1,5 +1,5 @@
-#include <kvilt/detail/env/memory_limit.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/detail/env/posix/memory_limit.hpp>
+#include <kvilt/env/system.hpp>
 
 #include <doctest/doctest.h>
 

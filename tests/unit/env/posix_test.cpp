@@ -1,4 +1,4 @@
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/testing/laws/file_system.hpp>
 
 #include <doctest/doctest.h>

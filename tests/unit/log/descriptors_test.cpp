@@ -1,5 +1,5 @@
 // Tests that a growing log holds one file descriptor. sandbox_test.cpp checks that a sync still covers the other files.
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/testing/laws/log.hpp>
 

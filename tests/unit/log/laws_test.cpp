@@ -1,5 +1,5 @@
 // Runs the log laws on every log policy.
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>

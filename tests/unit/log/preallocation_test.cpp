@@ -1,5 +1,5 @@
 // Tests the preallocation of the next segment before the writer needs it.
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/written.hpp>

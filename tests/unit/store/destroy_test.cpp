@@ -39,7 +39,7 @@ void write_file(FileSystem& files, const std::string& path, Bytes text = "not kv
 }
 
 Result<void> destroy_in(MemoryWorld& world, const std::string& directory = "store", Names nodes = {}) {
-    return destroy(directory, {.node_directories = std::move(nodes), .environment = world.environment()});
+    return destroy(directory, {.node_directories = {nodes.begin(), nodes.end()}, .environment = world.environment()});
 }
 
 // Files of a newer kind were left behind: https://github.com/google/leveldb/issues/214

@@ -1,6 +1,6 @@
 // Checks stores under a seccomp filter and at the limit on threads.
 #include <kvilt/database.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,6 +1,6 @@
 // Tests corrupt and forged SSTables. Every changed byte must be detected or harmless, and nothing may crash.
 
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #include "../env/temporary_directory.hpp"
 #include "table_fixture.hpp"

@@ -7,9 +7,12 @@
 #include "../collections/world.hpp"
 #include "../error_of.hpp"
 #include <functional>
-#include <sys/wait.h>
 #include <thread>
+
+#ifndef _WIN32
+#include <sys/wait.h>
 #include <unistd.h>
+#endif
 
 using namespace kvilt;
 using namespace collections_test;
@@ -198,6 +201,7 @@ TEST_CASE("the callbacks of a transaction cannot free the data that they are rea
     }
 }
 
+#ifndef _WIN32
 TEST_CASE("a forked child cannot commit the transaction of its parent") {
     World world;
     Till<SharedTree> till(world.open<SharedTree>());
@@ -217,3 +221,4 @@ TEST_CASE("a forked child cannot commit the transaction of its parent") {
     CHECK(status == 0);
     CHECK(t.commit().has_value());
 }
+#endif

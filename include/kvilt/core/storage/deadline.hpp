@@ -47,7 +47,8 @@ private:
 // Moves a deadline by `us` microseconds. The result is at least 1, or no_deadline if it is out of range.
 constexpr Deadline shift_deadline(Deadline deadline, std::int64_t us) noexcept {
     std::int64_t moved = 0;
-    if (deadline == no_deadline || __builtin_add_overflow(deadline, us, &moved)) return no_deadline;
+    if (deadline > INT64_MAX || detail::sum_overflows(static_cast<std::int64_t>(deadline), us, moved))
+        return no_deadline;
     return moved < 1 ? 1 : static_cast<Deadline>(moved);
 }
 /// @endcond

@@ -86,7 +86,7 @@ public:
     }
 
     // Out of line for the same reason as ThreadState::current().
-    [[gnu::noinline]] Slot& enter(const std::atomic<ReclaimEpoch>& epoch) {
+    [[KVILT_NOINLINE]] Slot& enter(const std::atomic<ReclaimEpoch>& epoch) {
         const ThreadNumber::Place* const known = ThreadNumber::place_if_assigned();
         if (known == nullptr) [[unlikely]]
             return enter_any(epoch);
@@ -138,14 +138,14 @@ private:
         }
     };
 
-    [[gnu::always_inline]] static bool claim(Slot& slot, const std::atomic<ReclaimEpoch>& epoch,
-                                             const ThreadNumber::Place& place) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static bool claim(Slot& slot, const std::atomic<ReclaimEpoch>& epoch,
+                                              const ThreadNumber::Place& place) noexcept {
         ReclaimEpoch unused = 0;
         if (!slot.epoch.compare_exchange_strong(unused, epoch.load(std::memory_order_acquire))) return false;
         slot.thread.store(place.thread, std::memory_order_relaxed);
         return true;
     }
-    [[gnu::noinline]] Slot& enter_any(const std::atomic<ReclaimEpoch>& epoch) {
+    [[KVILT_NOINLINE]] Slot& enter_any(const std::atomic<ReclaimEpoch>& epoch) {
         const ThreadNumber::Place& place = ThreadNumber::place();
         const std::size_t first = place.block * block_slots + place.in_block * slots_per_thread;
         for (std::size_t n = first; n < first + blocks_.size() * block_slots; ++n) {
@@ -322,7 +322,7 @@ public:
     }
 
     /// Preallocates room so that the next `count` calls to retire(), from any thread, do not throw.
-    [[gnu::noinline]] void reserve(std::size_t count) {
+    [[KVILT_NOINLINE]] void reserve(std::size_t count) {
         const std::lock_guard lock(mutex_);
         const std::size_t wanted = retired_.size() + count;
         if (wanted > retired_.capacity()) retired_.reserve(std::max(wanted, 2 * retired_.capacity()));

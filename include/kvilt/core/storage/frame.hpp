@@ -59,7 +59,7 @@ struct Frame {
 
     /// Calls `visit(LogRecord&)` for each record, in order.
     template <class Visitor>
-    [[gnu::always_inline]] void for_each(Visitor&& visit) const {
+    [[KVILT_ALWAYS_INLINE]] void for_each(Visitor&& visit) const {
         for (std::size_t at = 0; at < records.size();) {
             auto* record = reinterpret_cast<LogRecord*>(const_cast<char*>(records.data() + at));
             const std::size_t bytes = record->bytes();
@@ -76,8 +76,8 @@ inline std::uint64_t frame_seed(std::uint64_t identity, LogPosition position) no
 }
 
 // `records` must be well-formed.
-[[gnu::always_inline]] inline std::uint32_t frame_checksum(std::uint64_t seed, std::uint64_t synced_and_kind,
-                                                           Bytes records) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline std::uint32_t frame_checksum(std::uint64_t seed, std::uint64_t synced_and_kind,
+                                                            Bytes records) noexcept {
     std::uint64_t sum = mix(seed ^ synced_and_kind, records.size());
     for (std::size_t at = 0; at < records.size();) {
         const std::size_t bytes = reinterpret_cast<const LogRecord*>(records.data() + at)->bytes();
@@ -103,23 +103,24 @@ inline bool records_well_formed(Bytes records) noexcept {
 /// `at` is the 8-byte aligned address that corresponds to `position`, and `length` bytes of records must already be in
 /// place at `at + Frame::header_bytes`. `identity` is the store's identity, and `synced` is the position up to which
 /// the log is durable.
-[[gnu::always_inline]] inline void seal_frame(char* at, std::uint64_t identity, LogPosition position,
-                                              LogPosition synced, FrameKind kind, std::size_t length) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline void seal_frame(char* at, std::uint64_t identity, LogPosition position,
+                                               LogPosition synced, FrameKind kind, std::size_t length) noexcept {
     const std::uint64_t synced_and_kind = synced.packed() | static_cast<std::uint8_t>(kind);
     coding::store(at + 4, static_cast<std::uint32_t>(length));
     coding::store(at + 8, synced_and_kind);
     const std::uint32_t sum = detail::frame_checksum(detail::frame_seed(identity, position), synced_and_kind,
                                                      {at + Frame::header_bytes, length});
-    __atomic_store_n(reinterpret_cast<std::uint32_t*>(at), sum, __ATOMIC_RELEASE);
+    KVILT_STORE_RELEASE(*reinterpret_cast<std::uint32_t*>(at), sum);
 }
 
 namespace detail {
 
 // The second half of frame_at(), for callers that have already loaded the two header words. `rest` starts at the
 // header.
-[[gnu::always_inline]] inline std::optional<Frame> frame_with_header(Bytes rest, std::uint64_t identity,
-                                                                     LogPosition position, std::uint64_t sum_and_length,
-                                                                     std::uint64_t synced_and_kind) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline std::optional<Frame> frame_with_header(Bytes rest, std::uint64_t identity,
+                                                                      LogPosition position,
+                                                                      std::uint64_t sum_and_length,
+                                                                      std::uint64_t synced_and_kind) noexcept {
     const auto sum = static_cast<std::uint32_t>(sum_and_length);
     const std::size_t length = sum_and_length >> 32;
     const auto kind = static_cast<std::uint8_t>(synced_and_kind & 7);

@@ -62,7 +62,7 @@ public:
     Sequence newest() const noexcept { return elements_.back().sequence; }
 
     /// Returns whether the record with this `key` and `sequence` is deleted for a reader whose snapshot is `at`.
-    [[gnu::noinline]] bool hides(Bytes key, Sequence sequence, Sequence at) const noexcept {
+    [[KVILT_NOINLINE]] bool hides(Bytes key, Sequence sequence, Sequence at) const noexcept {
         const std::size_t pieces = pieces_up_to(key);
         if (pieces == 0) return false;
         const std::vector<Sequence>& sequences = pieces_[pieces - 1].sequences;

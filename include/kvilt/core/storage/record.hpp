@@ -49,7 +49,7 @@ namespace detail {
 
 // Whether the key directly precedes the value (as in the WAL) or the stamp (as in an SSTable), and so lives as long as
 // they do. A prefix-compressed key does not: it has been rebuilt in a buffer that is reused for the next key.
-[[gnu::always_inline]] inline bool has_inline_key(const Record& record) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline bool has_inline_key(const Record& record) noexcept {
     const char* const end = record.key.data() + record.key.size();
     return end == record.cell.value.data() || end == record.cell.stamp.data();
 }
@@ -83,7 +83,7 @@ public:
     ///
     /// `at` must be 8-byte aligned and have room for `bytes_for(record)` bytes. The caller must already have checked
     /// the key, stamp and value against their size limits.
-    [[gnu::always_inline]] static LogRecord* write(char* at, const Record& record) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static LogRecord* write(char* at, const Record& record) noexcept {
         char* data = write_header(at, record.cell.kind, record.sequence, record.cell.stamp.size(), record.key.size(),
                                   record.cell.value.size());
         data = copy(record.cell.stamp, data);
@@ -94,8 +94,8 @@ public:
 
     /// Writes only the header and the padding of a record, and returns the address at which the caller must write the
     /// stamp, the key and the value, in that order.
-    [[gnu::always_inline]] static char* write_header(char* at, Kind kind, Sequence sequence, std::size_t stamp,
-                                                     std::size_t key, std::size_t value) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static char* write_header(char* at, Kind kind, Sequence sequence, std::size_t stamp,
+                                                      std::size_t key, std::size_t value) noexcept {
         const std::size_t end = bytes_for(stamp, key, value);
         std::memset(at + end - 8, 0, 8); // zeroes the padding; the data may overwrite part of this word
         auto* record = reinterpret_cast<LogRecord*>(at);
@@ -114,7 +114,7 @@ public:
     /// Returns the sequence number.
     Sequence sequence() const noexcept {
 #ifdef KVILT_THREAD_SANITIZER
-        return __atomic_load_n(&tag_, __ATOMIC_RELAXED) >> 8; // the race with roll_back() is deliberate
+        return KVILT_LOAD_RELAXED(tag_) >> 8; // the race with roll_back() is deliberate
 #else
         return tag_ >> 8;
 #endif
@@ -128,7 +128,7 @@ public:
     /// Returns a view of the kind, the stamp and the value.
     Cell cell() const noexcept { return {kind(), stamp(), value()}; }
     /// Returns a view of the whole record.
-    [[gnu::always_inline]] Record record() const noexcept { return {key(), sequence(), cell()}; }
+    [[KVILT_ALWAYS_INLINE]] Record record() const noexcept { return {key(), sequence(), cell()}; }
     /// Returns the size of the record, including header and padding.
     std::size_t bytes() const noexcept { return bytes_for(stamp_bytes(), key_bytes(), value_bytes_); }
 
@@ -141,19 +141,15 @@ public:
     /// Readers load a record's sequence number non-atomically, because an atomic load makes `view()` 6% slower. This is
     /// safe because a reader first loads the last published sequence number. If the reader races with this call, the
     /// record's old and new numbers are both above the published one, so it skips the record either way.
-    void roll_back() noexcept { __atomic_store_n(&tag_, tag_ | ~std::uint64_t{0xff}, __ATOMIC_RELAXED); }
+    void roll_back() noexcept { KVILT_STORE_RELAXED(tag_, tag_ | ~std::uint64_t{0xff}); }
 
     /// Returns the next older version of the key, or null. Safe to call from any thread.
-    LogRecord* older() const noexcept {
-        // The atomic accesses in this class use compiler builtins because libc++ lacks std::atomic_ref before
-        // version 19.
-        return reinterpret_cast<LogRecord*>(__atomic_load_n(&link_, __ATOMIC_ACQUIRE));
-    }
+    LogRecord* older() const noexcept { return reinterpret_cast<LogRecord*>(KVILT_LOAD_ACQUIRE(link_)); }
     /// Links the next older version. Only the writer may call this. An unchanged link is not rewritten, to avoid
     /// dirtying a page of a mapped log.
     void set_older(const LogRecord* record) noexcept {
         const auto link = reinterpret_cast<std::uint64_t>(record);
-        if (link_ != link) __atomic_store_n(&link_, link, __ATOMIC_RELEASE);
+        if (link_ != link) KVILT_STORE_RELEASE(link_, link);
     }
 
     /// Returns the newest version, starting from this one, whose sequence number is at most `at`, or null if there is
@@ -179,7 +175,7 @@ public:
 
 private:
     // Copies `bytes` to `to`, and returns the address just past the copied bytes.
-    [[gnu::always_inline]] static char* copy(Bytes bytes, char* to) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static char* copy(Bytes bytes, char* to) noexcept {
         if (!bytes.empty()) std::memcpy(to, bytes.data(), bytes.size());
         return to + bytes.size();
     }

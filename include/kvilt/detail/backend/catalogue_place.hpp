@@ -15,7 +15,7 @@ namespace kvilt::detail {
 
 // Valid while the store is open.
 struct CataloguePlace {
-    static constexpr const char* file_name = "/KVILT-CATALOGUE";
+    static constexpr const char* file_name = "KVILT-CATALOGUE";
 
     FileSystem* files = nullptr; // null if the store keeps no copy
     std::string_view directory{};

@@ -45,7 +45,7 @@ constexpr Direction opposite(Direction direction) noexcept {
 
 // Calls next() or prev().
 template <class C>
-[[gnu::always_inline]] inline bool step(C& cursor, Direction direction) {
+[[KVILT_ALWAYS_INLINE]] inline bool step(C& cursor, Direction direction) {
     if (direction == Direction::forward) [[likely]]
         return cursor.next();
     return cursor.prev();
@@ -76,8 +76,8 @@ public:
         gap_.assign(key.data(), key.size());
         park(Position::in_gap);
     }
-    [[gnu::always_inline]] bool next() { return move(Direction::forward); }
-    [[gnu::always_inline]] bool prev() { return move(Direction::backward); }
+    [[KVILT_ALWAYS_INLINE]] bool next() { return move(Direction::forward); }
+    [[KVILT_ALWAYS_INLINE]] bool prev() { return move(Direction::backward); }
 
 private:
     // The cursor's position when it is not on an entry.
@@ -86,7 +86,7 @@ private:
     static constexpr Position end_of(Direction direction) noexcept {
         return direction == Direction::forward ? Position::after_last : Position::before_first;
     }
-    [[gnu::always_inline]] unsigned char& moving(Direction direction) noexcept {
+    [[KVILT_ALWAYS_INLINE]] unsigned char& moving(Direction direction) noexcept {
         return direction == Direction::forward ? moving_forward_ : moving_backward_;
     }
     void park(Position where) noexcept {
@@ -94,7 +94,7 @@ private:
         position_ = where;
     }
 
-    [[gnu::always_inline]] bool move(Direction direction) {
+    [[KVILT_ALWAYS_INLINE]] bool move(Direction direction) {
         if (moving(direction) == 0) [[unlikely]]
             return start_pass(direction);
         if (static_cast<Derived&>(*this).advance(direction)) [[likely]]
@@ -103,7 +103,7 @@ private:
         return false;
     }
 
-    [[gnu::noinline]] bool start_pass(Direction direction) {
+    [[KVILT_NOINLINE]] bool start_pass(Direction direction) {
         Derived& self = static_cast<Derived&>(*this);
         if (moving(opposite(direction)) != 0) {
             seek(self.key());

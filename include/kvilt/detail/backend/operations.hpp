@@ -26,13 +26,13 @@ Result<void> check_may_close(const B& backend) {
 // Adapts a callback that takes a value to one that takes a Record.
 template <class Use>
 struct UseValue {
-    [[gnu::always_inline]] void operator()(const Record& record) const { use(record.cell.value); }
+    [[KVILT_ALWAYS_INLINE]] void operator()(const Record& record) const { use(record.cell.value); }
     Use& use;
 };
 
 // Calls use(Bytes value) and returns true if the key exists.
 template <class B, class Use>
-[[gnu::always_inline]] inline Result<bool> view_value(const B& backend, Bytes key, ReadAtOf<B> at, Use&& use) {
+[[KVILT_ALWAYS_INLINE]] inline Result<bool> view_value(const B& backend, Bytes key, ReadAtOf<B> at, Use&& use) {
     return backend.read(key, at, UseValue<std::remove_reference_t<Use>>{use});
 }
 
@@ -40,7 +40,7 @@ template <class B, class Use>
 
 // Copies the newest value into `value` if the key exists.
 template <class B>
-[[gnu::always_inline]] inline Result<void> copy_value(const B& backend, Bytes key, std::optional<std::string>& value) {
+[[KVILT_ALWAYS_INLINE]] inline Result<void> copy_value(const B& backend, Bytes key, std::optional<std::string>& value) {
     KVILT_TRY(backend.read(key, {}, [&](const Record& record) { value = record.cell.value; }));
     return {};
 }
@@ -52,8 +52,8 @@ struct StoredValue {
 
 // Copies the value and its deadline into `stored` and returns true if the key exists.
 template <class B>
-[[gnu::always_inline]] inline Result<bool> read_stored(const B& backend, Bytes key, ReadAtOf<B> at,
-                                                       StoredValue& stored) {
+[[KVILT_ALWAYS_INLINE]] inline Result<bool> read_stored(const B& backend, Bytes key, ReadAtOf<B> at,
+                                                        StoredValue& stored) {
     return backend.read(key, at, [&](const Record& record) {
         stored.value = record.cell.value;
         if constexpr (Provides<B, Capability::deadlines>) stored.deadline = DeadlineStamp::read(record.cell);
@@ -67,7 +67,7 @@ struct Comparison {
     Deadline deadline = no_deadline; // the deadline of the value that was found
 
     template <class B>
-    [[gnu::always_inline]] Result<bool> read(const B& backend, Bytes key) {
+    [[KVILT_ALWAYS_INLINE]] Result<bool> read(const B& backend, Bytes key) {
         return backend.read(key, {}, [this](const Record& record) {
             equal = expected && *expected == record.cell.value;
             if constexpr (Provides<B, Capability::deadlines>) deadline = DeadlineStamp::read(record.cell);
@@ -175,15 +175,15 @@ Result<void> erase_ranges_in_shard(B& backend, [[maybe_unused]] std::size_t shar
 
 // ---- writing
 
-[[gnu::cold]] inline std::unexpected<Error> no_log_to_sync() {
+[[KVILT_COLD]] inline std::unexpected<Error> no_log_to_sync() {
     return failure(Errc::invalid_option, "write", "{.sync = true} requires a durable log, such as log::Mapped");
 }
 
 // Completes a call with {.sync = true} that has found nothing to write. The backend makes the earlier writes durable,
 // or refuses the option, exactly as it would for a write. `unused_key` is any valid key, and keeps its value.
 template <class B>
-[[gnu::cold, gnu::noinline]] Result<void> sync_unwritten([[maybe_unused]] B& backend,
-                                                         [[maybe_unused]] Bytes unused_key) {
+[[KVILT_COLD, KVILT_NOINLINE]] Result<void> sync_unwritten([[maybe_unused]] B& backend,
+                                                           [[maybe_unused]] Bytes unused_key) {
     if constexpr (Provides<B, Capability::batches>) {
         return backend.commit(Batch(), Always(), {.sync = true});
     } else if constexpr (Provides<B, Capability::syncs>) {
@@ -207,9 +207,9 @@ Result<void> add_put(B& backend, Batch& batch, Bytes key, Bytes value, const typ
 
 // Commits a batch that has a BatchCompletion.
 template <class B>
-[[gnu::cold, gnu::noinline]] Result<void> commit_completed([[maybe_unused]] B& backend,
-                                                           [[maybe_unused]] const Batch& batch,
-                                                           [[maybe_unused]] const WriteOptions& options) {
+[[KVILT_COLD, KVILT_NOINLINE]] Result<void> commit_completed([[maybe_unused]] B& backend,
+                                                             [[maybe_unused]] const Batch& batch,
+                                                             [[maybe_unused]] const WriteOptions& options) {
     if constexpr (Provides<B, Capability::conditional_batches>) {
         const auto read = [&](Bytes key, StoredValue& value) { return detail::read_stored(backend, key, {}, value); };
         const auto commit = [&](const Batch& completed, const AllEqual& unchanged, Bytes) {

@@ -53,7 +53,7 @@ struct BackupPlaces {
 
     // Returns the directory of a node, or of a shard if the store is not a ring.
     std::string place_of(std::size_t at) const {
-        return directories.empty() ? "shard-" + std::to_string(at) + "/" : directories[at];
+        return directories.empty() ? kvilt::detail::join_path("shard-" + std::to_string(at), "") : directories[at];
     }
 };
 
@@ -76,7 +76,7 @@ public:
             }
             guards_.push_back(std::move(guard));
             engines_.push_back(&node_slot.member()->engine());
-            places_.directories.push_back("node-" + std::to_string(number) + "/");
+            places_.directories.push_back(kvilt::detail::join_path("node-" + std::to_string(number), ""));
         }
         MemberTable table = cluster.placement().members();
         if (table.version == 0) return;

@@ -1,6 +1,8 @@
 // Reflects on the fields of an aggregate, so that plain structs can be stored without any annotation. C++23 has no
-// reflection: structured bindings provide the fields, and __PRETTY_FUNCTION__ for a field's address reveals its name.
+// reflection: structured bindings provide the fields, and a signature with a field's address reveals its name.
 #pragma once
+
+#include <kvilt/detail/codec/signatures.hpp>
 
 #include <cstddef>
 #include <string_view>
@@ -135,13 +137,25 @@ inline constexpr auto member_addresses =
     typed::bind_members(Count<count_members<T>()>(), never_constructed<T>.object,
                         [](const auto&... members) { return std::tuple(&members...); });
 
-// The field's name is at the end of the function signature: g++ writes "[... address = (& ...::Item::cents)]", and
-// clang writes "[address = &....cents]".
+// A compiler writes a name with letters outside ASCII in the encoding of string literals, which has to be UTF-8.
 template <const auto* address>
 consteval auto member_name() {
-    std::string_view text = __PRETTY_FUNCTION__;
-    text = text.substr(0, text.find_last_not_of(")]") + 1);
-    return text.substr(text.find_last_of(":.") + 1);
+    constexpr std::string_view name = field_name_in(KVILT_FUNCTION_SIGNATURE);
+    if constexpr (std::string_view("\u00e4") != "\xc3\xa4")
+        static_assert(is_ascii(name), "kvilt: a field name with letters outside ASCII needs UTF-8 string literals: "
+                                      "compile with /utf-8 or -fexec-charset=UTF-8.");
+    return name;
 }
+
+struct FieldProbe {
+    int first;
+    struct {
+        char inner;
+    } second_2;
+};
+KVILT_CHECK_REFLECTION(count_members<FieldProbe>() == 2 &&
+                       member_name<typed::bind_members(Count<2>(), never_constructed<FieldProbe>.object,
+                                                       [](const auto&, const auto& last) { return &last; })>() ==
+                           "second_2");
 
 } // namespace kvilt::typed

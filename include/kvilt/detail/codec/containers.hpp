@@ -60,7 +60,7 @@ struct ValuePart<T> {
     static constexpr bool contiguous = requires(T& value) {
         value.resize(value.size());
         value.data();
-    } && Scalar<Element> && !is_bool<Element> && !UserValue<Element>;
+    } && Scalar<Element> && stored_bytes<Element> == sizeof(Element) && !is_bool<Element> && !UserValue<Element>;
 
     static void append(auto& to, const T& value) {
         coding::append_varint(to, value.size());

@@ -9,9 +9,9 @@
 namespace kvilt::typed {
 
 // `size` is the length of the encoded key or value in bytes, and `shape` describes the requested type.
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> malformed_key(std::size_t size);
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> malformed_value(std::size_t size, const std::string& shape);
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> schema_mismatch(const std::string& shape);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> malformed_key(std::size_t size);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> malformed_value(std::size_t size, const std::string& shape);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> schema_mismatch(const std::string& shape);
 
 } // namespace kvilt::typed
 

@@ -1,5 +1,6 @@
-// Finds the names of an enum's enumerators. C++23 has no reflection, but __PRETTY_FUNCTION__ spells a template argument
-// by its name if it has one. To keep compilation cheap, one function takes all candidates, and is parsed at run time.
+// Finds the names of an enum's enumerators. C++23 has no reflection, but a function's signature spells a template
+// argument by its name if it has one. To keep compilation cheap, one function takes all candidates, and its signature
+// is parsed at run time.
 // docs/formats/typed.md
 #pragma once
 
@@ -37,9 +38,18 @@ constexpr std::uint64_t enum_candidate(std::uint64_t n) noexcept {
 }
 
 template <auto... values>
-const char* spell_values() noexcept {
-    return __PRETTY_FUNCTION__;
+constexpr const char* spell_values() {
+    constexpr char last = KVILT_FUNCTION_SIGNATURE[sizeof KVILT_FUNCTION_SIGNATURE - 2];
+    KVILT_CHECK_REFLECTION(last == ']' || last == ')'); // the compiler has not cut the signature short
+    return KVILT_FUNCTION_SIGNATURE;
 }
+
+enum class EnumProbe : signed char { first, last_2 = 2 };
+KVILT_CHECK_REFLECTION([] {
+    std::string_view list = values_in(spell_values<EnumProbe::first, EnumProbe{-1}, EnumProbe::last_2>());
+    return enumerator_in(take_value(list)) == "first" && enumerator_in(take_value(list)).empty() &&
+           enumerator_in(take_value(list)) == "last_2" && list.empty();
+}());
 
 // The cast is valid for every candidate, because the underlying type is fixed.
 template <FixedEnum T, std::size_t... n>

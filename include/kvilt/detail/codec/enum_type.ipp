@@ -25,38 +25,18 @@ KVILT_DECL std::string_view EnumType::current_name(std::string_view recorded) co
     return recorded;
 }
 
-// Returns the length of the first template argument in `text`.
-inline std::size_t argument_length(std::string_view text) noexcept {
-    std::size_t end = 0;
-    for (int depth = 0; end < text.size(); ++end) {
-        const char c = text[end];
-        if (c == '\'' && end + 2 < text.size()) end = text.find('\'', end + (text[end + 1] == '\\' ? 3 : 2));
-        if (end == text.npos) return text.size();
-        depth += int{c == '(' || c == '<' || c == '{'} - int{c == ')' || c == '>' || c == '}'};
-        if (depth < 0 || (depth == 0 && c == ',')) break;
-    }
-    return end;
-}
-
-// g++ writes "[with auto ...values = {Role::guest, (Role)1}]", and clang "[values = <Role::guest, (Role)1>]".
 KVILT_DECL void add_spelled_enum(detail::LeanVector<EnumType>& to, const SpelledEnum& spelled) {
     EnumType& type = to.emplace_back();
     type.name = spelled.name;
     type.renamed = spelled.renamed;
     type.unstored = spelled.unstored;
-    for (const std::string_view scope : {"{anonymous}::", "(anonymous namespace)::"})
+    for (const std::string_view scope : {"{anonymous}::", "(anonymous namespace)::", "`anonymous-namespace'::"})
         for (std::size_t at = 0; (at = type.name.find(scope)) != std::string::npos;) type.name.erase(at, scope.size());
     const std::size_t unused_bits = 64 - 8 * spelled.bytes;
-    std::size_t at = spelled.values.find("= ");
-    if (at == std::string::npos) return;
-    at += 3;
-    for (std::uint64_t n = 0; at < spelled.values.size(); ++n) {
-        const std::string_view value = spelled.values.substr(at, argument_length(spelled.values.substr(at)));
-        at += value.size() + 2;
-        const std::string_view name = last_identifier(value);
-        if (name.empty() || name[0] == '.' || (name[0] >= '0' && name[0] <= '9') || name == "true" || name == "false" ||
-            type.current_name(name).empty())
-            continue;
+    std::string_view list = values_in(spelled.values);
+    for (std::uint64_t n = 0; !list.empty(); ++n) {
+        const std::string_view name = enumerator_in(take_value(list));
+        if (name.empty() || type.current_name(name).empty()) continue;
         const std::uint64_t high = enum_candidate(n) << unused_bits;
         const auto extended = static_cast<std::uint64_t>(static_cast<std::int64_t>(high) >> unused_bits);
         type.enumerators.push_back({spelled.is_signed ? extended : high >> unused_bits, std::string(name)});

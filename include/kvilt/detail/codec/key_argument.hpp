@@ -52,7 +52,7 @@ inline constexpr bool takes_tuple<T> = takes_tuple<typename KeyWrapper<T>::Inner
 
 // Calls append(std::string&) to extend `to`. A user's codec gets an empty string, because it might assign to it.
 template <class T, class Append>
-[[gnu::always_inline]] inline void append_with_codec(std::string& to, Append append) {
+[[KVILT_ALWAYS_INLINE]] inline void append_with_codec(std::string& to, Append append) {
     if constexpr (BuiltInKeyCodec<T> || requires { requires std::same_as<typename KeyCodec<T>::OnlyAppends, T>; }) {
         append(to);
     } else {
@@ -124,7 +124,7 @@ std::optional<T> convert_key(const Argument& argument) {
             if constexpr (std::integral<CountOf<T>>) { // one tick of the argument is then a whole number of T's ticks
                 constexpr auto ticks = std::ratio_divide<typename Argument::period, typename T::period>::num;
                 CountOf<T> count{};
-                if (__builtin_mul_overflow(typed::count_of(argument), ticks, &count)) return std::nullopt;
+                if (detail::product_overflows(typed::count_of(argument), ticks, count)) return std::nullopt;
             }
         }
         return T{argument};

@@ -115,14 +115,16 @@ bool read_key_part(coding::Reader& from, T& key) {
 template <Scalar T>
 struct KeyPart<T> {
     static void append(std::string& to, const T& key) {
-        const std::uint64_t sorted = coding::byte_swap(std::uint64_t{typed::to_sortable(key)} << (64 - 8 * sizeof(T)));
-        to.append(reinterpret_cast<const char*>(&sorted), sizeof(T));
+        const std::uint64_t sorted =
+            coding::byte_swap(std::uint64_t{typed::to_sortable(key)} << (64 - 8 * stored_bytes<T>));
+        to.append(reinterpret_cast<const char*>(&sorted), stored_bytes<T>);
     }
     static bool read(coding::Reader& from, T& key) {
-        const auto sorted = static_cast<Bits<T>>(coding::byte_swap(from.fixed<Bits<T>>()) >> (64 - 8 * sizeof(T)));
+        const auto sorted =
+            static_cast<Bits<T>>(coding::byte_swap(from.fixed<Bits<T>>()) >> (64 - 8 * stored_bytes<T>));
         if (is_bool<T> && sorted > 1) return false;
         key = from_sortable<T>(sorted);
-        return from.ok() && typed::to_sortable(key) == sorted; // rejects -0 and non-canonical NaNs
+        return from.ok() && typed::to_sortable(key) == sorted; // rejects -0, other NaNs, and a long that does not fit
     }
 };
 
@@ -229,20 +231,23 @@ struct KeyPart<std::array<T, count>> {
 inline constexpr auto is_part_of_key = [](auto member) {
     return std::bool_constant<ReadableKeyPart<typename decltype(member)::type>>();
 };
+// Not written inside the concepts, where clang-cl cannot mangle the name of a lambda.
+inline constexpr auto are_parts_of_key = [](auto... members) {
+    return std::bool_constant<(decltype(is_part_of_key(members))::value && ...)>{};
+};
+inline constexpr auto are_several_parts_of_key = [](auto... members) {
+    return std::bool_constant<(sizeof...(members) > 1) && decltype(are_parts_of_key(members...))::value>{};
+};
 
 template <class T>
-concept StructOfKeyParts = StructWithMembers<T> && !BytesLike<T> && decltype(with_members<T>([](auto... members) {
-                               return std::bool_constant<(decltype(is_part_of_key(members))::value && ...)>{};
-                           }))::value;
+concept StructOfKeyParts = StructWithMembers<T> && !BytesLike<T> && decltype(with_members<T>(are_parts_of_key))::value;
 
 // Matches a struct that could be encoded as a key in two ways: field by field, or through its conversion to Bytes. The
 // user has to choose, because neither is a safe default. The conversion may drop fields and so make distinct keys
 // equal, whereas encoding the fields would not match the keys that kvilt 0.6 stored.
 template <class T>
 concept AmbiguousKey =
-    BytesLike<T> && StructWithMembers<T> && decltype(with_members<T>([](auto... members) {
-        return std::bool_constant<(sizeof...(members) > 1) && (decltype(is_part_of_key(members))::value && ...)>{};
-    }))::value;
+    BytesLike<T> && StructWithMembers<T> && decltype(with_members<T>(are_several_parts_of_key))::value;
 
 template <BytesLike T>
     requires(!AmbiguousKey<T>)

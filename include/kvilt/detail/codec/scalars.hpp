@@ -1,4 +1,4 @@
-// Converts numbers to unsigned integers of the same width, preserving either their bits or their order.
+// Converts numbers to unsigned integers of their stored width, preserving either their bits or their order.
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -42,8 +42,14 @@ concept Float = std::same_as<T, float> || std::same_as<T, double>;
 template <class T>
 concept Scalar = (std::integral<T> && sizeof(T) <= 8 && !std::same_as<T, wchar_t>) || Float<T> || FixedEnum<T>;
 
+// `long` has 32 bits on Windows and 64 elsewhere. It is always stored with 64, so that it has one schema.
+template <class T>
+inline constexpr std::size_t stored_bytes = std::is_same_v<T, long> || std::is_same_v<T, unsigned long> ? 8 : sizeof(T);
+template <FixedEnum T>
+inline constexpr std::size_t stored_bytes<T> = stored_bytes<std::underlying_type_t<T>>;
+
 template <Scalar T>
-using Bits = typename UnsignedOf<sizeof(T)>::type;
+using Bits = typename UnsignedOf<stored_bytes<T>>::type;
 
 template <Scalar T>
 constexpr Bits<T> to_bits(T value) noexcept {
@@ -62,7 +68,7 @@ constexpr T from_bits(Bits<T> bits) noexcept {
 }
 
 template <Scalar T>
-inline constexpr Bits<T> sign_bit = static_cast<Bits<T>>(Bits<T>{1} << (8 * sizeof(T) - 1));
+inline constexpr Bits<T> sign_bit = static_cast<Bits<T>>(Bits<T>{1} << (8 * stored_bytes<T> - 1));
 
 // Whether the type sorts as a signed number. The signedness of char varies between platforms, so it always sorts as an
 // unsigned byte, as it does in std::string.

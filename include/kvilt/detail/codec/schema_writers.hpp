@@ -2,6 +2,8 @@
 // docs/formats/typed.md
 #pragma once
 
+#include <kvilt/detail/codec/signatures.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -19,23 +21,6 @@ struct OpenStruct {
 template <class T>
 inline constexpr char type_mark = 0;
 
-// Returns a == b, working around g++ 12. With -fsanitize=undefined, that compiler assumes that two variables may both
-// be at address 0, so it cannot prove at compile time that two addresses differ. It can still prove that they are
-// equal, so a comparison that is not a constant counts as false.
-constexpr bool is_same_mark(const char* a, const char* b) noexcept {
-#ifndef __clang__
-    if consteval {
-        return __builtin_constant_p(a == b) && a == b;
-    }
-#endif
-    return a == b;
-}
-
-constexpr bool is_name_character(char c) noexcept {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '.' ||
-           static_cast<unsigned char>(c) >= 0x80;
-}
-
 // The base class of both sinks. A recursive struct would have an infinite schema, so it uses back references: "^1" is
 // the innermost struct being written, "^2" is the one that encloses it, and so on.
 struct SchemaWriter {
@@ -49,7 +34,7 @@ struct SchemaWriter {
     constexpr std::size_t levels_up_to(const char* type) noexcept {
         std::size_t levels = 1;
         for (const OpenStruct* at = innermost; at != nullptr; at = at->outer, ++levels) {
-            if (!is_same_mark(at->type, type)) continue;
+            if (!detail::is_same_address(at->type, type)) continue;
             if (at->outer == nullptr) contains_itself = true;
             return levels;
         }
@@ -104,11 +89,11 @@ private:
 struct SchemaText : SchemaWriter {
     std::string text{};
 
-    [[gnu::noinline]] SchemaText& operator+=(char c) {
+    [[KVILT_NOINLINE]] SchemaText& operator+=(char c) {
         text += c;
         return *this;
     }
-    [[gnu::noinline]] SchemaText& operator+=(std::string_view more) {
+    [[KVILT_NOINLINE]] SchemaText& operator+=(std::string_view more) {
         text += more;
         return *this;
     }

@@ -1,7 +1,8 @@
 // Stores a type exactly like another one, such as a path like a string. The two then have the same schema, so a field
 // can change from one to the other without a migration.
 //
-// `Conversion` has a type `Stored`, and the functions to_stored(const T&) and from_stored(Stored&&).
+// `Conversion` has a type `Stored`, and the functions to_stored(const T&) and from_stored(Stored&&). It may also have
+// is_valid(const Stored&), if from_stored() does not accept every value.
 #pragma once
 
 #include <kvilt/codec/value_codec.hpp>
@@ -10,6 +11,14 @@
 #include <utility>
 
 namespace kvilt::typed {
+
+template <class Conversion>
+bool can_convert([[maybe_unused]] const typename Conversion::Stored& stored) {
+    if constexpr (requires { Conversion::is_valid(stored); })
+        return Conversion::is_valid(stored);
+    else
+        return true;
+}
 
 // The ValuePart of such a type.
 template <class T, class Conversion>
@@ -20,7 +29,7 @@ struct StoredAsPart {
     static void append(auto& to, const T& value) { Part<Stored>::append(to, Conversion::to_stored(value)); }
     static bool read(ValueReader& from, T& value) {
         Stored stored{};
-        if (!Part<Stored>::read(from, stored)) return false;
+        if (!Part<Stored>::read(from, stored) || !typed::can_convert<Conversion>(stored)) return false;
         value = Conversion::from_stored(std::move(stored));
         return true;
     }
@@ -37,6 +46,9 @@ struct StoredAsCodec {
     }
     static Result<T> decode(Bytes bytes) {
         KVILT_TRY_ASSIGN(stored, ValueCodec<Stored>::decode(bytes));
+        if (!typed::can_convert<Conversion>(stored))
+            return failure(Errc::incompatible, "decode value",
+                           "this system cannot represent the value: read it as a string");
         return Conversion::from_stored(std::move(stored));
     }
 };

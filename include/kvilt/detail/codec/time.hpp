@@ -65,7 +65,7 @@ constexpr LibraryTicks library_ticks(std::intmax_t num, std::intmax_t den, std::
 // and "never". Returns false if the result is out of range.
 constexpr bool convert_ticks(std::int64_t& count, LibraryTicks to) noexcept {
     const bool is_limit = count == INT64_MIN || count == INT64_MAX;
-    if (to == LibraryTicks::nano) return is_limit || !__builtin_mul_overflow(count, 1'000, &count);
+    if (to == LibraryTicks::nano) return is_limit || !detail::product_overflows(count, 1'000, count);
     if (to == LibraryTicks::micro && !is_limit) count = count / 1'000 - (count % 1'000 < 0);
     if (to != LibraryTicks::narrow_days) return true;
     if (is_limit) count = count < 0 ? INT32_MIN : INT32_MAX;

@@ -1,4 +1,4 @@
-// Type names, limited to the parts that g++ and clang spell identically. Schemas use them to identify variant
+// Type names, limited to the parts that all compilers spell identically. Schemas use them to identify variant
 // alternatives.
 // docs/formats/typed.md
 #pragma once
@@ -11,18 +11,10 @@
 
 namespace kvilt::typed {
 
-// The compiler's own spelling. g++ writes "[with T = bank::Deposit]", clang "[T = bank::Deposit]".
+// The compiler's own spelling.
 template <class T>
 consteval auto spelling_of() {
-    std::string_view text = __PRETTY_FUNCTION__;
-    text.remove_suffix(1);
-    return text.substr(text.find("T = ") + 4);
-}
-
-constexpr std::string_view last_identifier(std::string_view text) noexcept {
-    std::size_t begin = text.size();
-    while (begin != 0 && is_name_character(text[begin - 1])) --begin;
-    return text.substr(begin);
+    return argument_in(KVILT_FUNCTION_SIGNATURE);
 }
 
 // The name of a class or enum, without its scope and template arguments. Empty for other types and for unnamed types.
@@ -47,6 +39,15 @@ consteval std::string_view scope_name() {
 
 template <class T>
 inline constexpr bool is_standard_type = spelling_of<T>().starts_with("std::");
+
+namespace probe {
+struct Plain;
+template <class>
+class Nested;
+} // namespace probe
+KVILT_CHECK_REFLECTION(unqualified_name<probe::Nested<probe::Nested<probe::Plain>>>() == "Nested" &&
+                       unqualified_name<probe::Plain>() == "Plain" && scope_name<probe::Plain>() == "probe" &&
+                       is_standard_type<std::string_view> && !is_standard_type<probe::Plain>);
 
 // Calls visit(std::string_view) with the name of each user-defined class and enum among T's template arguments, and
 // with the decimal value of each integer or enumerator passed to a user-defined template.

@@ -93,7 +93,7 @@ using Part =
 
 template <Scalar T>
 struct ValuePart<T> {
-    static constexpr std::size_t bytes_min = sizeof(T);
+    static constexpr std::size_t bytes_min = stored_bytes<T>;
 
     static constexpr void shape(auto& to) {
         if constexpr (std::is_enum_v<T>) {
@@ -105,7 +105,7 @@ struct ValuePart<T> {
         } else if constexpr (std::same_as<T, char>) {
             to += "char";
         } else {
-            constexpr std::size_t width = 8 * sizeof(T);
+            constexpr std::size_t width = 8 * stored_bytes<T>;
             to += Float<T> ? 'f' : std::is_signed_v<T> ? 'i' : 'u';
             if (width >= 10) to += static_cast<char>('0' + width / 10);
             to += static_cast<char>('0' + width % 10);
@@ -116,6 +116,8 @@ struct ValuePart<T> {
         const auto bits = from.template fixed<Bits<T>>();
         if (is_bool<T> && bits > 1) return false;
         value = from_bits<T>(bits);
+        if constexpr (stored_bytes<T> != sizeof(T))
+            if (typed::to_bits(value) != bits) return false;
         return from.ok();
     }
 };
@@ -145,7 +147,7 @@ template <Time T>
 struct ValuePart<T> {
     using Count = ValuePart<CountOf<T>>;
     static constexpr LibraryTicks ticks = std::signed_integral<CountOf<T>>
-                                              ? library_ticks(T::period::num, T::period::den, sizeof(CountOf<T>))
+                                              ? library_ticks(T::period::num, T::period::den, stored_bytes<CountOf<T>>)
                                               : LibraryTicks::none;
     static constexpr unsigned tick_bit =
         ticks == LibraryTicks::none ? 0 : (DurationLike<T> ? 16U : 1U) << static_cast<int>(ticks);
@@ -316,10 +318,13 @@ inline constexpr auto is_part_of_value = [](auto member) {
     return std::bool_constant<PartOfValue<typename decltype(member)::type>>();
 };
 
+// Not written inside the concept, where clang-cl cannot mangle the name of a lambda.
+inline constexpr auto are_parts_of_value = [](auto... members) {
+    return std::bool_constant<(decltype(is_part_of_value(members))::value && ...)>{};
+};
+
 template <class T>
-concept StructOfValueParts = StructWithMembers<T> && decltype(with_members<T>([](auto... members) {
-                                 return std::bool_constant<(decltype(is_part_of_value(members))::value && ...)>{};
-                             }))::value;
+concept StructOfValueParts = StructWithMembers<T> && decltype(with_members<T>(are_parts_of_value))::value;
 
 template <BuiltInValue T>
 constexpr SchemaHash hash_shape() noexcept {
@@ -347,7 +352,7 @@ private:
     static inline constinit thread_local std::size_t count_ = 0;
 };
 
-[[noreturn, gnu::cold, gnu::noinline]] inline void throw_too_many_levels() {
+[[noreturn, KVILT_COLD, KVILT_NOINLINE]] inline void throw_too_many_levels() {
     Result<void>(failure(Errc::invalid_argument, "encode value",
                          "the value is nested more than " + std::to_string(value_levels_max) +
                              " levels deep: store its parts under separate keys"))

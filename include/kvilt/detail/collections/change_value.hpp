@@ -16,9 +16,9 @@ namespace kvilt::collections {
 
 // Writes a row only if `current` is still the collection's definition. Backends without fences skip the check.
 template <class Backend, class Condition, class Options>
-[[gnu::always_inline]] inline auto write_fenced(Backend& backend, [[maybe_unused]] const Definition& current, Bytes key,
-                                                std::optional<Bytes> value, const Condition& condition,
-                                                const Options& options) {
+[[KVILT_ALWAYS_INLINE]] inline auto write_fenced(Backend& backend, [[maybe_unused]] const Definition& current,
+                                                 Bytes key, std::optional<Bytes> value, const Condition& condition,
+                                                 const Options& options) {
     if constexpr (Provides<Backend, Capability::fences>)
         return backend.write(key, value, condition, options, current.fence);
     else
@@ -73,9 +73,9 @@ Result<std::string> merge_over_siblings(const Backend& backend, const Collection
 
 // Writes the encoded value `plain`, preserving the unknown fields of the row that it replaces.
 template <class S, class Options>
-[[gnu::noinline]] typename StoreTraits<S>::WriteResult put_over(BackendOf<S>& backend, const Collection& collection,
-                                                                const Definition& current, Bytes key,
-                                                                const std::string& plain, Options options) {
+[[KVILT_NOINLINE]] typename StoreTraits<S>::WriteResult put_over(BackendOf<S>& backend, const Collection& collection,
+                                                                 const Definition& current, Bytes key,
+                                                                 const std::string& plain, Options options) {
     if constexpr (Provides<BackendOf<S>, Capability::schema_guard>) { // fast path: saves a round trip
         KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, plain, options));
         if (written) return {};

@@ -189,7 +189,7 @@ public:
     // If the row's schema is unknown, reloads the definition, because another program may have just recorded it.
     KVILT_DECL Result<void> recognize(Bytes stored) const;
 
-    [[gnu::cold]] KVILT_DECL Result<std::string> upgrade(Bytes key, Bytes stored) const;
+    [[KVILT_COLD]] KVILT_DECL Result<std::string> upgrade(Bytes key, Bytes stored) const;
 
     // The fast path of check_exists().
     bool surely_exists(bool in_snapshot) const noexcept {
@@ -242,15 +242,15 @@ public:
                                                    detail::BatchCompletion complete_rows) const;
 
     // Rereads the catalogue entry. Fails with Errc::not_found if the collection was dropped.
-    [[gnu::cold]] KVILT_DECL Result<const Definition*> reload() const;
+    [[KVILT_COLD]] KVILT_DECL Result<const Definition*> reload() const;
 
-    [[gnu::cold]] KVILT_DECL Result<const Definition*> writable() const;
+    [[KVILT_COLD]] KVILT_DECL Result<const Definition*> writable() const;
 
 private:
     KVILT_DECL Result<void> check_index(const CatalogueEntry& entry, std::size_t position) const;
 
     // Whether a write failed only because `current` is out of date, or lists an index whose builder has died.
-    [[gnu::cold]] KVILT_DECL bool must_retry(const Definition& current, Errc error) const;
+    [[KVILT_COLD]] KVILT_DECL bool must_retry(const Definition& current, Errc error) const;
 
     // Cancels the upgrade of a shared collection if its lease has lapsed. Returns whether to reload.
     KVILT_DECL Result<bool> cancel_lapsed_upgrade(const Definition& current) const;
@@ -290,13 +290,13 @@ private:
 };
 
 // The error for a put whose key is out of range for the map's key type, which `shape` describes.
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> key_out_of_range(const std::string& shape);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> key_out_of_range(const std::string& shape);
 
 // Copies `error` to `first` unless that already holds one.
-[[gnu::cold]] KVILT_DECL void keep_first_error(std::optional<Error>& first, const Error& error);
+[[KVILT_COLD]] KVILT_DECL void keep_first_error(std::optional<Error>& first, const Error& error);
 
 // Throws Errc::invalid_argument for a collection that was passed to a `scope` (such as "snapshot") of another store.
-[[gnu::cold]] KVILT_DECL void throw_other_store(const char* scope);
+[[KVILT_COLD]] KVILT_DECL void throw_other_store(const char* scope);
 
 template <class Value>
 Result<Value> decode_row(const Collection& collection, Bytes key, Bytes stored) {
@@ -312,15 +312,15 @@ concept MayLoseCollections = (!Provides<Backend, Capability::replicated> || Prov
                              !Provides<Backend, Capability::lists_keys>;
 
 template <class Backend>
-[[gnu::always_inline]] inline bool surely_exists(const Collection& collection, ReadAtOf<Backend> at) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline bool surely_exists(const Collection& collection, ReadAtOf<Backend> at) noexcept {
     return !MayLoseCollections<Backend> || collection.surely_exists(at.snapshot != nullptr);
 }
 
 // Tells absent rows from a collection that another process or a change feed has dropped. Call this after the read.
 template <class Backend>
-[[gnu::noinline]] Result<void> check_exists([[maybe_unused]] const Backend& backend,
-                                            [[maybe_unused]] const Collection& collection,
-                                            [[maybe_unused]] ReadAtOf<Backend> at) {
+[[KVILT_NOINLINE]] Result<void> check_exists([[maybe_unused]] const Backend& backend,
+                                             [[maybe_unused]] const Collection& collection,
+                                             [[maybe_unused]] ReadAtOf<Backend> at) {
     if constexpr (MayLoseCollections<Backend>) {
         if (collections::surely_exists<Backend>(collection, at)) return {};
         if (at.snapshot == nullptr && !InTransaction<Backend>) return collection.check_exists();
@@ -336,8 +336,8 @@ template <class Backend>
 
 // The slow path of read_row(), which is kept out of line so that it costs lookups no registers.
 template <class Backend, class Row>
-[[gnu::cold, gnu::noinline]] void check_absent_row(const Backend& backend, const Collection& collection,
-                                                   const typename Backend::ReadPoint* snapshot, Row& row) {
+[[KVILT_COLD, KVILT_NOINLINE]] void check_absent_row(const Backend& backend, const Collection& collection,
+                                                     const typename Backend::ReadPoint* snapshot, Row& row) {
     if (auto exists = collections::check_exists(backend, collection, {snapshot}); !exists)
         detail::set_error(row, exists.error());
 }
@@ -352,7 +352,7 @@ public:
     // `row` must hold an empty optional.
     RowDecoder(const Collection& collection, Row& row) noexcept : collection_(collection), row_(row) {}
 
-    [[gnu::always_inline]] void operator()(Bytes stored) {
+    [[KVILT_ALWAYS_INLINE]] void operator()(Bytes stored) {
         // The row is always empty here. Testing that keeps a destructor call out of emplace().
         if (!collection_.is_plain(stored) || row_->has_value()) [[unlikely]]
             return defer(stored);
@@ -363,7 +363,7 @@ public:
     }
 
     // Completes the row once the backend's read has returned.
-    [[gnu::always_inline]] void finish(Bytes key) {
+    [[KVILT_ALWAYS_INLINE]] void finish(Bytes key) {
         if (is_deferred_) [[unlikely]]
             decode_deferred(key);
         if (!status_) detail::set_error(row_, status_.error());
@@ -372,11 +372,11 @@ public:
 private:
     // Copies a row that needs an upgrade. That happens after the read, because a migration function may be slow or call
     // the store.
-    [[gnu::noinline]] void defer(Bytes stored) {
+    [[KVILT_NOINLINE]] void defer(Bytes stored) {
         deferred_ = stored;
         is_deferred_ = true;
     }
-    [[gnu::noinline]] void decode_deferred(Bytes key) { accept(decode_row<Value>(collection_, key, deferred_)); }
+    [[KVILT_NOINLINE]] void decode_deferred(Bytes key) { accept(decode_row<Value>(collection_, key, deferred_)); }
 
     void accept(Result<Value>&& decoded) {
         if (decoded)

@@ -104,7 +104,7 @@ public:
         row_bytes_max_ = std::max(row_bytes_max_, row.cell.value.size());
     }
 
-    [[gnu::cold]] static Result<void> missing_row() {
+    [[KVILT_COLD]] static Result<void> missing_row() {
         return failure(Errc::corruption, "read by index",
                        "an index entry points to a missing row: call verify() on the table");
     }

@@ -25,8 +25,8 @@ namespace kvilt::collections {
 
 // Reads the row `key` and those of its `entries` that are in unique indexes: see IndexSet::prefetch().
 template <class Backend>
-[[gnu::noinline]] Result<void> prefetch_unique_keys(const Backend& transaction, const Collection& table,
-                                                    const std::string& key, std::span<const IndexEntry> entries) {
+[[KVILT_NOINLINE]] Result<void> prefetch_unique_keys(const Backend& transaction, const Collection& table,
+                                                     const std::string& key, std::span<const IndexEntry> entries) {
     std::vector<std::string> keys{key};
     for (const IndexEntry& entry : entries)
         for (std::size_t n = 0; n < table.indexes().size(); ++n)

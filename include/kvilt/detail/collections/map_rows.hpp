@@ -17,7 +17,7 @@ namespace kvilt::collections {
 // A map's row key, with inline storage. The prefix alone overflows std::string's small buffer, and a heap allocation
 // would make a get about a third more expensive.
 struct RowKey : detail::SmallBuffer<64> {
-    [[gnu::always_inline]] RowKey(Bytes prefix, Bytes key) {
+    [[KVILT_ALWAYS_INLINE]] RowKey(Bytes prefix, Bytes key) {
         append(prefix.data(), prefix.size());
         append(key.data(), key.size());
     }
@@ -52,7 +52,7 @@ struct MapSource {
     static constexpr bool is_unique_key = false;
 
     detail::BackendRef<BackendOf<S>> backend;
-    [[no_unique_address]] typename StoreTraits<S>::At at;
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename StoreTraits<S>::At at;
     std::shared_ptr<const Collection> collection;
 
     Result<void> check() const { return backend.check(read_access<S>); }

@@ -44,7 +44,7 @@ KVILT_DECL Result<void> check_named_at_start(const Collection& collection, const
 KVILT_DECL bool is_dropped(const Collection& collection);
 
 // The error for a visitor that has no overload for `event`.
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> unhandled_event(const CatalogueEvent& event);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> unhandled_event(const CatalogueEvent& event);
 
 // Whether T is a Result or an Answer of any type.
 template <class T>

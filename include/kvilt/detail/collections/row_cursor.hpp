@@ -18,7 +18,7 @@ public:
     }
 
     void seek(Bytes key) { cursor_.seek(std::string(prefix_).append(key)); }
-    [[gnu::always_inline]] bool next() { return cursor_.next(); }
+    [[KVILT_ALWAYS_INLINE]] bool next() { return cursor_.next(); }
     bool prev() { return cursor_.prev(); }
     Bytes key() const noexcept {
         Bytes key = cursor_.key();

@@ -6,12 +6,12 @@
 namespace kvilt::collections {
 
 // `row` is the key of the conflicting row, without the table prefix.
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table,
-                                                                 const CatalogueIndex& index, Bytes row);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table,
+                                                                  const CatalogueIndex& index, Bytes row);
 
 // Adds the collection's name and the key `row`, which excludes the collection's prefix, to the error of a conversion.
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> failed_conversion(const CatalogueEntry& collection, Bytes row,
-                                                                  Error error);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> failed_conversion(const CatalogueEntry& collection, Bytes row,
+                                                                   Error error);
 
 } // namespace kvilt::collections
 

@@ -40,7 +40,7 @@ public:
     Rows& operator=(const Rows&) = default;
     Rows& operator=(Rows&&) = default;
     // Not inlined, because it releases four shared_ptrs, and that code would be repeated for every t.in(map).
-    [[gnu::noinline]] ~Rows() = default;
+    [[KVILT_NOINLINE]] ~Rows() = default;
 
 protected:
     // The return types are deduced, so that these assertions are the first errors that the compiler reports.
@@ -341,7 +341,7 @@ protected:
 
     detail::BackendRef<BackendOf<S>> backend_;
     std::shared_ptr<const Collection> collection_;
-    [[no_unique_address]] typename Traits::At at_;
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename Traits::At at_;
 
 private:
     void check_store(const void* store, const char* scope) const {
@@ -349,7 +349,8 @@ private:
         if (store != detail::identity_of(*backend_)) throw_other_store(scope);
     }
 
-    [[no_unique_address]] FirstError first_error_; // points into the Transaction; valid only while backend_ is open
+    [[KVILT_NO_UNIQUE_ADDRESS]] FirstError
+        first_error_; // points into the Transaction; valid only while backend_ is open
 };
 
 } // namespace kvilt::collections

@@ -47,7 +47,7 @@ struct TableSource {
     static constexpr bool is_unique_key = one_entry;
 
     detail::BackendRef<BackendOf<S>> backend;
-    [[no_unique_address]] typename StoreTraits<S>::At at;
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename StoreTraits<S>::At at;
     std::shared_ptr<const Collection> collection;
     std::size_t position = 0; // the position of `Index` in the table
 

@@ -41,14 +41,14 @@ public:
     }
 
     void seek(Bytes key) { cursor_.seek(key); }
-    [[gnu::always_inline]] bool next() { return load(cursor_.next()); }
+    [[KVILT_ALWAYS_INLINE]] bool next() { return load(cursor_.next()); }
     bool prev() { return load(cursor_.prev()); }
     Bytes key() const noexcept { return cursor_.key(); }
     Bytes value() const noexcept { return is_upgraded_ ? Bytes(upgraded_) : cursor_.value(); }
-    [[gnu::noinline]] Result<void> status() const { return failed_ ? std::unexpected(*failed_) : cursor_.status(); }
+    [[KVILT_NOINLINE]] Result<void> status() const { return failed_ ? std::unexpected(*failed_) : cursor_.status(); }
 
 private:
-    [[gnu::always_inline]] bool load(bool found) {
+    [[KVILT_ALWAYS_INLINE]] bool load(bool found) {
         if (needs_check_ && !check()) [[unlikely]]
             return false;
         is_upgraded_ = false;
@@ -57,7 +57,7 @@ private:
 
     // Checks that the index or collection is still usable. This runs after the first read rather than before it,
     // because an etcd transaction takes its snapshot only when it first reads.
-    [[gnu::noinline]] bool check() {
+    [[KVILT_NOINLINE]] bool check() {
         if (failed_) return false;
         if (auto usable = index_ ? collection_->check_index(*index_) : collection_->check_exists(); !usable)
             return fail(std::move(usable).error());
@@ -65,7 +65,7 @@ private:
         return true;
     }
 
-    [[gnu::noinline]] bool upgrade() {
+    [[KVILT_NOINLINE]] bool upgrade() {
         const bool is_moving = collection_->definition().entry.staging != 0;
         auto upgraded = collection_->upgrade(is_moving ? row_key() : std::string(), cursor_.value());
         if (!upgraded) return fail(std::move(upgraded).error());

@@ -27,14 +27,10 @@ void for_each_field(const T& object, Visitor visit) {
     typed::for_each_member(object, [&](const auto& value) { visit(*name++, value); });
 }
 
-// Parses the name out of __PRETTY_FUNCTION__: g++ prints "[with auto value = kvilt::Sync::never]" and clang prints
-// "[value = kvilt::Sync::never]". Both print an unnamed value as a cast, "(kvilt::Sync)7", which yields "".
+// Returns "" for a value without a name.
 template <auto value>
 consteval auto enumerator_name() {
-    std::string_view text = __PRETTY_FUNCTION__;
-    text.remove_suffix(1);
-    text.remove_prefix(text.find_last_of(": )") + 1);
-    return text.front() <= '9' ? std::string_view() : text;
+    return typed::enumerator_in(typed::argument_in(KVILT_FUNCTION_SIGNATURE));
 }
 
 template <class Enum>

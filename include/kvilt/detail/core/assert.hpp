@@ -14,7 +14,7 @@
 
 namespace kvilt::detail {
 
-[[noreturn, gnu::cold]] inline void assertion_failed(const char* condition, const char* file, int line) noexcept {
+[[noreturn, KVILT_COLD]] inline void assertion_failed(const char* condition, const char* file, int line) noexcept {
     std::fprintf(stderr, "%s:%d: kvilt: Assertion `%s' failed.\n", file, line, condition);
     std::abort();
 }

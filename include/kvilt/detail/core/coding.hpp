@@ -30,11 +30,11 @@ void append(auto& to, Integer value) {
     to.append(reinterpret_cast<const char*>(&value), sizeof value);
 }
 
-constexpr std::uint64_t byte_swap(std::uint64_t value) noexcept { return __builtin_bswap64(value); }
+constexpr std::uint64_t byte_swap(std::uint64_t value) noexcept { return std::byteswap(value); }
 
 // Returns a key's head: its first eight bytes as a big-endian number, padded with zeros. Heads sort like their keys,
 // except that keys with the same first eight bytes have equal heads.
-[[gnu::always_inline]] inline std::uint64_t head(Bytes key) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline std::uint64_t head(Bytes key) noexcept {
     if (key.size() >= 8) [[likely]]
         return byte_swap(load<std::uint64_t>(key.data()));
     std::uint64_t value = 0;
@@ -43,7 +43,7 @@ constexpr std::uint64_t byte_swap(std::uint64_t value) noexcept { return __built
 }
 
 // Equivalent to a == b, with an inline fast path for keys of 8 to 16 bytes, the most common sizes.
-[[gnu::always_inline]] inline bool equal(Bytes a, Bytes b) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline bool equal(Bytes a, Bytes b) noexcept {
     if (a.size() != b.size()) return false;
     if (a.size() < 8 || a.size() > 16) return a == b;
     const std::size_t last = a.size() - 8;

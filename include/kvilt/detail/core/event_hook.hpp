@@ -94,7 +94,7 @@ private:
     };
 
     // A hook may itself start and end deferrals, so each entry is unlinked before its hook runs.
-    [[gnu::cold, gnu::noinline]] static void deliver_all() noexcept {
+    [[KVILT_COLD, KVILT_NOINLINE]] static void deliver_all() noexcept {
         while (!is_active()) {
             DeferredHook*& first = ThreadState::current().deferred_hooks;
             if (first == nullptr) return;

@@ -2,6 +2,8 @@
 // the program, and the library's catch blocks never run.
 #pragma once
 
+#include <kvilt/detail/env/os/compiler.hpp>
+
 #include <cstdlib>
 #include <new>
 
@@ -15,7 +17,7 @@
 
 namespace kvilt::detail {
 
-[[noreturn, gnu::cold]] inline void throw_bad_alloc() {
+[[noreturn, KVILT_COLD]] inline void throw_bad_alloc() {
 #if defined(__cpp_exceptions)
     throw std::bad_alloc();
 #else
@@ -24,7 +26,7 @@ namespace kvilt::detail {
 }
 
 // May be called only inside KVILT_CATCH.
-[[noreturn, gnu::cold]] inline void rethrow() {
+[[noreturn, KVILT_COLD]] inline void rethrow() {
 #if defined(__cpp_exceptions)
     throw;
 #else

@@ -36,7 +36,7 @@ struct Fence {
 
     std::shared_ptr<const Fence> share() const noexcept { return {owner.lock(), this}; }
 
-    [[gnu::cold, gnu::noinline]] static std::unexpected<Error> stale() {
+    [[KVILT_COLD, KVILT_NOINLINE]] static std::unexpected<Error> stale() {
         return failure(
             Errc::conflict, "write",
             "the definition of a map or table has changed since this write was prepared: prepare the write again");

@@ -6,6 +6,8 @@
 // same in every program, so the code that determines them works on bits, or calls these functions.
 #pragma once
 
+#include <kvilt/detail/env/os/compiler.hpp>
+
 #include <bit>
 #include <cstdint>
 #include <type_traits>
@@ -15,7 +17,7 @@ namespace kvilt::detail {
 // Returns `bits`, and keeps the optimizer from turning tests of them back into floating-point comparisons.
 template <class Bits>
 constexpr Bits opaque(Bits bits) noexcept {
-    if (!std::is_constant_evaluated()) __asm__ volatile("" : "+r"(bits));
+    if (!std::is_constant_evaluated()) KVILT_OPAQUE(bits);
     return bits;
 }
 
@@ -42,7 +44,7 @@ inline double to_double(float number) noexcept {
 inline float to_float(double number) noexcept {
     const std::uint64_t magnitude = bits_of(number) & ~double_sign;
     if (magnitude >= std::bit_cast<std::uint64_t>(0x1p-126)) return static_cast<float>(number);
-    const auto mantissa = static_cast<std::uint64_t>(__builtin_llrint(std::bit_cast<double>(magnitude) * 0x1p149));
+    const auto mantissa = static_cast<std::uint64_t>(KVILT_MATH(llrint)(std::bit_cast<double>(magnitude) * 0x1p149));
     return std::bit_cast<float>(static_cast<std::uint32_t>(mantissa | (bits_of(number) & double_sign) >> 32));
 }
 

@@ -1,6 +1,8 @@
 // A non-owning reference to a callable, like C++26's std::function_ref.
 #pragma once
 
+#include <kvilt/detail/env/os/compiler.hpp>
+
 #include <type_traits>
 
 namespace kvilt::detail {
@@ -15,10 +17,10 @@ class FunctionRef<R(Args...)> {
 public:
     template <class F>
         requires(!std::is_same_v<F, FunctionRef>)
-    [[gnu::always_inline]] FunctionRef(const F& callable) noexcept
-        : callable_(__builtin_addressof(callable)), call_(&call<F>) {}
+    [[KVILT_ALWAYS_INLINE]] FunctionRef(const F& callable) noexcept
+        : callable_(KVILT_ADDRESS_OF(callable)), call_(&call<F>) {}
 
-    [[gnu::always_inline]] R operator()(Args... args) const { return call_(callable_, static_cast<Args&&>(args)...); }
+    [[KVILT_ALWAYS_INLINE]] R operator()(Args... args) const { return call_(callable_, static_cast<Args&&>(args)...); }
 
 private:
     template <class F>

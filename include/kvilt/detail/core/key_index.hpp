@@ -62,7 +62,7 @@ private:
         slots_[at] = slot;
     }
 
-    [[gnu::noinline]] void grow(KeyOf key_of) {
+    [[KVILT_NOINLINE]] void grow(KeyOf key_of) {
         if (slots_.size() > none) throw_bad_alloc();
         std::vector<std::uint64_t> old(slots_.empty() ? 8 * unhashed_max : 2 * slots_.size());
         old.swap(slots_);

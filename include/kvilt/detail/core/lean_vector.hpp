@@ -21,7 +21,7 @@ class LeanVector {
 public:
     using value_type = T;
 
-    [[gnu::always_inline]] LeanVector() noexcept {}
+    [[KVILT_ALWAYS_INLINE]] LeanVector() noexcept {}
     // These constructors delegate, so that the destructor runs if an element's constructor throws.
     explicit LeanVector(std::size_t count) : LeanVector() { resize(count); }
     LeanVector(const T* first, const T* last) : LeanVector() {
@@ -29,8 +29,8 @@ public:
         for (; first != last; ++first, ++end_) ::new (static_cast<void*>(end_)) T(*first);
     }
     LeanVector(std::initializer_list<T> elements) : LeanVector(elements.begin(), elements.end()) {}
-    [[gnu::always_inline]] LeanVector(const LeanVector& other) : LeanVector(other.begin(), other.end()) {}
-    [[gnu::always_inline]] LeanVector(LeanVector&& other) noexcept
+    [[KVILT_ALWAYS_INLINE]] LeanVector(const LeanVector& other) : LeanVector(other.begin(), other.end()) {}
+    [[KVILT_ALWAYS_INLINE]] LeanVector(LeanVector&& other) noexcept
         : begin_(other.begin_), end_(other.end_), limit_(other.limit_) {
         other.begin_ = other.end_ = other.limit_ = nullptr;
     }
@@ -50,31 +50,31 @@ public:
         if constexpr (!std::is_trivially_destructible_v<T>)
             for (T* element = begin_; element != end_; ++element) element->~T();
         if (begin_ == nullptr) return;
-        if constexpr (alignof(T) > __STDCPP_DEFAULT_NEW_ALIGNMENT__)
+        if constexpr (alignof(T) > KVILT_NEW_ALIGNMENT)
             ::operator delete(begin_, std::align_val_t{alignof(T)});
         else
             ::operator delete(begin_);
     }
 
-    [[gnu::always_inline]] std::size_t size() const noexcept { return static_cast<std::size_t>(end_ - begin_); }
-    [[gnu::always_inline]] std::size_t capacity() const noexcept { return static_cast<std::size_t>(limit_ - begin_); }
-    [[gnu::always_inline]] bool empty() const noexcept { return end_ == begin_; }
+    [[KVILT_ALWAYS_INLINE]] std::size_t size() const noexcept { return static_cast<std::size_t>(end_ - begin_); }
+    [[KVILT_ALWAYS_INLINE]] std::size_t capacity() const noexcept { return static_cast<std::size_t>(limit_ - begin_); }
+    [[KVILT_ALWAYS_INLINE]] bool empty() const noexcept { return end_ == begin_; }
 
-    [[gnu::always_inline]] T* data() noexcept { return begin_; }
-    [[gnu::always_inline]] const T* data() const noexcept { return begin_; }
-    [[gnu::always_inline]] T* begin() noexcept { return begin_; }
-    [[gnu::always_inline]] const T* begin() const noexcept { return begin_; }
-    [[gnu::always_inline]] T* end() noexcept { return end_; }
-    [[gnu::always_inline]] const T* end() const noexcept { return end_; }
+    [[KVILT_ALWAYS_INLINE]] T* data() noexcept { return begin_; }
+    [[KVILT_ALWAYS_INLINE]] const T* data() const noexcept { return begin_; }
+    [[KVILT_ALWAYS_INLINE]] T* begin() noexcept { return begin_; }
+    [[KVILT_ALWAYS_INLINE]] const T* begin() const noexcept { return begin_; }
+    [[KVILT_ALWAYS_INLINE]] T* end() noexcept { return end_; }
+    [[KVILT_ALWAYS_INLINE]] const T* end() const noexcept { return end_; }
 
-    [[gnu::always_inline]] T& operator[](std::size_t index) noexcept { return *address_of(index); }
-    [[gnu::always_inline]] const T& operator[](std::size_t index) const noexcept { return *address_of(index); }
-    [[gnu::always_inline]] T& front() noexcept { return *address_of(0); }
-    [[gnu::always_inline]] const T& front() const noexcept { return *address_of(0); }
-    [[gnu::always_inline]] T& back() noexcept { return *address_of(size() - 1); }
-    [[gnu::always_inline]] const T& back() const noexcept { return *address_of(size() - 1); }
+    [[KVILT_ALWAYS_INLINE]] T& operator[](std::size_t index) noexcept { return *address_of(index); }
+    [[KVILT_ALWAYS_INLINE]] const T& operator[](std::size_t index) const noexcept { return *address_of(index); }
+    [[KVILT_ALWAYS_INLINE]] T& front() noexcept { return *address_of(0); }
+    [[KVILT_ALWAYS_INLINE]] const T& front() const noexcept { return *address_of(0); }
+    [[KVILT_ALWAYS_INLINE]] T& back() noexcept { return *address_of(size() - 1); }
+    [[KVILT_ALWAYS_INLINE]] const T& back() const noexcept { return *address_of(size() - 1); }
 
-    [[gnu::always_inline]] void reserve(std::size_t count) {
+    [[KVILT_ALWAYS_INLINE]] void reserve(std::size_t count) {
         if (count > capacity()) reallocate(count);
     }
 
@@ -85,7 +85,7 @@ public:
         ::new (static_cast<void*>(end_)) T(static_cast<T&&>(element));
         ++end_;
     }
-    [[gnu::always_inline]] void push_back(const T& element) { emplace_back(element); }
+    [[KVILT_ALWAYS_INLINE]] void push_back(const T& element) { emplace_back(element); }
 
     template <class... Arguments>
     T& emplace_back(Arguments&&... arguments) {
@@ -123,11 +123,11 @@ public:
         truncate(to);
         return result;
     }
-    [[gnu::always_inline]] T* erase(const T* position) noexcept { return erase(position, position + 1); }
-    [[gnu::always_inline]] void pop_back() noexcept { truncate(address_of(size() - 1)); }
-    [[gnu::always_inline]] void clear() noexcept { truncate(begin_); }
+    [[KVILT_ALWAYS_INLINE]] T* erase(const T* position) noexcept { return erase(position, position + 1); }
+    [[KVILT_ALWAYS_INLINE]] void pop_back() noexcept { truncate(address_of(size() - 1)); }
+    [[KVILT_ALWAYS_INLINE]] void clear() noexcept { truncate(begin_); }
 
-    [[gnu::always_inline]] void swap(LeanVector& other) noexcept {
+    [[KVILT_ALWAYS_INLINE]] void swap(LeanVector& other) noexcept {
         T *const begin = begin_, *const end = end_, *const limit = limit_;
         begin_ = other.begin_, end_ = other.end_, limit_ = other.limit_;
         other.begin_ = begin, other.end_ = end, other.limit_ = limit;
@@ -141,23 +141,23 @@ public:
     }
 
 private:
-    [[gnu::always_inline]] T* address_of(std::size_t index) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] T* address_of(std::size_t index) const noexcept {
         KVILT_ASSERT(index < size());
         return begin_ + index;
     }
 
-    [[gnu::always_inline]] void truncate(T* end) noexcept {
+    [[KVILT_ALWAYS_INLINE]] void truncate(T* end) noexcept {
         if constexpr (!std::is_trivially_destructible_v<T>)
             for (T* element = end; element != end_; ++element) element->~T();
         end_ = end;
     }
 
-    [[gnu::noinline]] void reallocate(std::size_t count) {
+    [[KVILT_NOINLINE]] void reallocate(std::size_t count) {
         static_assert(std::is_nothrow_move_constructible_v<T>);
         std::size_t bytes = 0;
-        if (__builtin_mul_overflow(count, sizeof(T), &bytes)) bytes = __PTRDIFF_MAX__; // makes operator new fail
+        if (product_overflows(count, sizeof(T), bytes)) bytes = PTRDIFF_MAX; // makes operator new fail
         LeanVector larger;
-        if constexpr (alignof(T) > __STDCPP_DEFAULT_NEW_ALIGNMENT__)
+        if constexpr (alignof(T) > KVILT_NEW_ALIGNMENT)
             larger.begin_ = static_cast<T*>(::operator new(bytes, std::align_val_t{alignof(T)}));
         else
             larger.begin_ = static_cast<T*>(::operator new(bytes));

@@ -25,10 +25,8 @@ struct Player {
     std::uint64_t second = highest;
     std::size_t source = no_source;
 
-    // Compiles to a subtraction with borrow, which halves the latency of comparing the two halves separately.
     bool is_below(const Player& other) const noexcept {
-        __extension__ using Wide = unsigned __int128;
-        return (Wide{first} << 64 | second) < (Wide{other.first} << 64 | other.second);
+        return kvilt::detail::is_less_128(first, second, other.first, other.second);
     }
     bool ties(const Player& other) const noexcept { return ((first ^ other.first) | (second ^ other.second)) == 0; }
 };
@@ -79,11 +77,11 @@ public:
 
     // Both require valid(). next() must follow seek() or seek_first(), and previous() must follow seek_before() or
     // seek_last().
-    [[gnu::always_inline]] void next() {
+    [[KVILT_ALWAYS_INLINE]] void next() {
         winner_->next();
         replay();
     }
-    [[gnu::always_inline]] void previous() {
+    [[KVILT_ALWAYS_INLINE]] void previous() {
         winner_->previous();
         replay();
     }
@@ -105,7 +103,7 @@ private:
             if (auto status = sources_[at].status(); !status && status_) status_ = std::move(status);
         return {.source = at};
     }
-    [[gnu::always_inline]] Player player(std::size_t at, Bytes key) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] Player player(std::size_t at, Bytes key) const noexcept {
         const std::uint64_t inverted = forwards_ ? 0 : highest;
         const std::uint64_t second = key.size() > 8 ? coding::head({key.data() + 8, key.size() - 8}) : 0;
         return {coding::head(key) ^ inverted, second ^ inverted, at};
@@ -139,7 +137,7 @@ private:
         return winner;
     }
 
-    [[gnu::always_inline]] void replay() { count_ == 1 ? set_winner() : replay_path(); }
+    [[KVILT_ALWAYS_INLINE]] void replay() { count_ == 1 ? set_winner() : replay_path(); }
     // Replays the matches on the path from the previous winner, which has just moved, to the root.
     void replay_path() {
         const std::size_t moved = winner_index_;
@@ -151,7 +149,7 @@ private:
         peek_next(moved);
     }
     // Branch-free: with sources of similar size, the outcome is random and a branch would often be mispredicted.
-    [[gnu::always_inline]] void match(Player& loser, Player& winner) const {
+    [[KVILT_ALWAYS_INLINE]] void match(Player& loser, Player& winner) const {
         std::uint64_t mask = 0 - static_cast<std::uint64_t>(loser.is_below(winner));
         if (loser.ties(winner)) [[unlikely]]
             mask = 0 - static_cast<std::uint64_t>(precedes(loser.source, winner.source));
@@ -174,7 +172,7 @@ private:
         }
         valid_ = !at_end && status_.has_value();
     }
-    [[gnu::always_inline]] void set_winner() { // for a single source
+    [[KVILT_ALWAYS_INLINE]] void set_winner() { // for a single source
         valid_ = winner_->valid();
         if (!valid_) [[unlikely]]
             status_ = winner_->status();

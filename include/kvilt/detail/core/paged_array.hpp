@@ -38,7 +38,7 @@ public:
     const T& operator[](std::size_t at) const noexcept { return begin()[at]; }
 
 private:
-    [[gnu::noinline]] void grow() {
+    [[KVILT_NOINLINE]] void grow() {
         ZeroedPages larger(empty() ? 4_KiB : 2 * pages_.bytes());
         if (!empty()) std::memcpy(larger.data(), pages_.data(), size_ * sizeof(T));
         pages_ = std::move(larger);

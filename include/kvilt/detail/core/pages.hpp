@@ -3,24 +3,23 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/env/os/virtual_memory.hpp>
 
 #include <cstdint>
 #include <cstdlib>
 #include <new>
-#include <sys/mman.h>
 #include <utility>
 
 namespace kvilt::detail {
 
 // Owns zeroed memory whose size is a multiple of 4096 bytes, aligned to 128 bytes. Blocks under 128 KiB come from
 // calloc(), because a new mapping costs page faults, and unmapping interrupts every CPU that the process has run on.
-// Blocks of 2 MiB or more request huge pages, on which pointer-heavy structures run 1.3 to 1.6 times faster. Throws
-// std::bad_alloc.
+// Throws std::bad_alloc.
 class ZeroedPages {
 public:
     ZeroedPages() = default;
     explicit ZeroedPages(std::size_t bytes) : bytes_(round_up(bytes, 4096)) {
-        if (bytes_ == 0) return; // mmap() rejects a length of zero
+        if (bytes_ == 0) return; // the system rejects a length of zero
         if (bytes_ < mapped_bytes_min)
             allocate();
         else
@@ -39,13 +38,15 @@ public:
         if (block_ != nullptr)
             std::free(block_);
         else if (data_ != nullptr)
-            ::munmap(data_, bytes_);
+            os::free_pages(data_, bytes_);
     }
 
     char* data() const noexcept { return data_; }
     std::size_t bytes() const noexcept { return bytes_; }
 
-    // Splits off the last `bytes`, a multiple of the system's page size. The block must have been mapped.
+    static constexpr bool can_split = os::frees_parts;
+
+    // Splits off the last `bytes`, a multiple of the system's page size. Requires can_split, and a mapped block.
     ZeroedPages take_back(std::size_t bytes) noexcept {
         ZeroedPages back;
         bytes_ -= bytes;
@@ -66,12 +67,8 @@ private:
     }
 
     void map() {
-        void* at = ::mmap(nullptr, bytes_, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-        if (at == MAP_FAILED) throw_bad_alloc();
-        data_ = static_cast<char*>(at);
-#ifdef MADV_HUGEPAGE
-        if (bytes_ >= (std::size_t{2} << 20)) ::madvise(at, bytes_, MADV_HUGEPAGE);
-#endif
+        data_ = static_cast<char*>(os::allocate_pages(bytes_));
+        if (data_ == nullptr) throw_bad_alloc();
     }
 
     void* block_ = nullptr; // the result of calloc(), or null if the memory is mapped
@@ -85,7 +82,7 @@ inline void discard_pages(const char* data, std::size_t bytes) noexcept {
     const auto address = reinterpret_cast<std::uintptr_t>(data);
     const std::uintptr_t begin = round_up(address, page_bytes_max);
     const std::uintptr_t end = (address + bytes) / page_bytes_max * page_bytes_max;
-    if (begin < end) ::madvise(const_cast<char*>(data) + (begin - address), end - begin, MADV_DONTNEED);
+    if (begin < end) os::discard_pages(const_cast<char*>(data) + (begin - address), end - begin);
 }
 
 } // namespace kvilt::detail

@@ -33,7 +33,7 @@ inline Bytes without_local_index(Bytes key) noexcept {
 }
 
 // The first-byte test rules out almost every key.
-[[gnu::always_inline]] inline bool is_row_key(Bytes key) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline bool is_row_key(Bytes key) noexcept {
     return !key.empty() && key.front() == row_marker.front() && key.starts_with(row_marker);
 }
 
@@ -66,24 +66,24 @@ inline std::size_t load_placed_bytes(Bytes key) noexcept {
     return std::size_t{high} << 8 | low;
 }
 
-[[gnu::noinline]] inline Bytes placed_part_of_row(Bytes key) noexcept {
+[[KVILT_NOINLINE]] inline Bytes placed_part_of_row(Bytes key) noexcept {
     if (key.size() < table_marker.size() + 2 || !key.starts_with(table_marker)) return key;
     return without_local_index(key.substr(0, load_placed_bytes(key)));
 }
 
 // Returns the part of a key that the partition policy sees.
-[[gnu::always_inline]] inline Bytes placed_part(Bytes key) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline Bytes placed_part(Bytes key) noexcept {
     return is_row_key(key) ? placed_part_of_row(key) : key;
 }
 
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> refuse_row_key() {
+[[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> refuse_row_key() {
     return failure(Errc::invalid_argument, "use key",
                    "keys that start with the bytes FF \"kvilt:m\" are reserved for maps and tables: use kvilt::Map, "
                    "kvilt::Table, or another key");
 }
 
 // Keeps Store's operations away from the rows of collections.
-[[gnu::always_inline]] inline Result<void> check_no_row_key(Bytes key) {
+[[KVILT_ALWAYS_INLINE]] inline Result<void> check_no_row_key(Bytes key) {
     if (is_row_key(key)) [[unlikely]]
         return refuse_row_key();
     return {};

@@ -25,7 +25,7 @@ enum class Access : std::uint8_t { other, read, write };
 // that callback. Point reads on a local engine need no marker, because close() sees their epoch pin.
 using RunningCallback = CallScope<ScopeKind::callback>;
 
-[[gnu::cold]] inline std::unexpected<Error> closed_by_callback() {
+[[KVILT_COLD]] inline std::unexpected<Error> closed_by_callback() {
     return failure(Errc::invalid_argument, "close store",
                    "a store cannot be closed from one of its own callbacks; close it afterwards");
 }
@@ -42,7 +42,7 @@ using RunningConversion = CallScope<ScopeKind::conversion>;
 class RunningTransaction : public CallScope<ScopeKind::transaction> {
 public:
     // `frame` is the stack frame that calls the function of transact(), or null for a migration.
-    [[gnu::noinline]] explicit RunningTransaction(const void* store, void* frame = nullptr)
+    [[KVILT_NOINLINE]] explicit RunningTransaction(const void* store, void* frame = nullptr)
         : CallScope(store), watch_(AccessFlag::word_of(store)) {
         Entry& entry = own_entry();
         entry.frame.store(reinterpret_cast<std::uintptr_t>(frame), std::memory_order_relaxed);
@@ -69,12 +69,12 @@ public:
         return bypasses(operation, advice);
     }
 
-    [[gnu::cold]] KVILT_DECL static std::unexpected<Error> bypasses(const char* operation, const char* advice);
-    [[gnu::cold]] KVILT_DECL static std::unexpected<Error> bypasses(Access access);
-    [[gnu::cold]] KVILT_DECL static std::unexpected<Error> ignored_refusal();
+    [[KVILT_COLD]] KVILT_DECL static std::unexpected<Error> bypasses(const char* operation, const char* advice);
+    [[KVILT_COLD]] KVILT_DECL static std::unexpected<Error> bypasses(Access access);
+    [[KVILT_COLD]] KVILT_DECL static std::unexpected<Error> ignored_refusal();
 
 private:
-    [[gnu::cold]] KVILT_DECL static bool admits_caller(const void* store, Access access);
+    [[KVILT_COLD]] KVILT_DECL static bool admits_caller(const void* store, Access access);
 
     AccessFlag::Word& watch_;
 };

@@ -3,35 +3,14 @@
 #pragma once
 
 #include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/env/os/call_stack.hpp>
 
 #include <string>
-#include <unwind.h>
 
 namespace kvilt::detail {
 
-// Whether `frame` is on the call stack of the caller, whose own frame is at the lower address `here`.
-//
-// The unwinder stops at the top of a fiber's stack, but also at a function without unwind tables. If it gets close to
-// `frame`, that frame is taken to be on this stack, because another stack would have had almost no room left below it.
-inline bool is_on_this_stack(std::uintptr_t frame, std::uintptr_t here) {
-    constexpr std::uintptr_t free_stack_bytes_min = std::uintptr_t{16} * 1024;
-    struct Walk {
-        std::uintptr_t goal;
-        std::uintptr_t reached;
-        int frames = 0;
-    } walk{frame - free_stack_bytes_min, here};
-    const auto step = [](_Unwind_Context* context, void* argument) {
-        Walk& state = *static_cast<Walk*>(argument);
-        ++state.frames;
-        state.reached = _Unwind_GetCFA(context);
-        return state.reached < state.goal ? _URC_NO_REASON : _URC_END_OF_STACK;
-    };
-    if (walk.reached < walk.goal) _Unwind_Backtrace(step, &walk);
-    return walk.reached >= walk.goal || walk.frames <= 1; // kvilt itself may have been compiled without tables
-}
-
 KVILT_DECL bool RunningTransaction::admits_caller(const void* store, Access access) {
-    const auto here = reinterpret_cast<std::uintptr_t>(__builtin_frame_address(0));
+    const auto here = reinterpret_cast<std::uintptr_t>(KVILT_FRAME_ADDRESS());
     Entry* bypassed = nullptr; // the only transaction that can be on this stack is the nearest one above `here`
     std::uintptr_t nearest = ~std::uintptr_t{0};
     const bool in_migration = any_of(ScopeKind::transaction, store, [&](Entry& entry) {
@@ -44,7 +23,7 @@ KVILT_DECL bool RunningTransaction::admits_caller(const void* store, Access acce
     });
     if (bypassed == nullptr) return true;
     if (access == Access::read && (in_migration || RunningConversion::exists_for(nullptr))) return true;
-    if (!in_migration && !is_on_this_stack(nearest, here)) return true;
+    if (!in_migration && !os::is_on_this_stack(nearest, here)) return true;
     bypassed->refused.store(true, std::memory_order_relaxed);
     return false;
 }

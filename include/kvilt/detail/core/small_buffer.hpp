@@ -16,19 +16,19 @@ public:
     SmallBuffer(const SmallBuffer&) = delete;
     SmallBuffer& operator=(const SmallBuffer&) = delete;
 
-    [[gnu::always_inline]] void append(const char* bytes, std::size_t count) {
+    [[KVILT_ALWAYS_INLINE]] void append(const char* bytes, std::size_t count) {
         const std::size_t at = size_;
         if (count > capacity_ - at) [[unlikely]]
             grow(count);
         if (count != 0) std::memcpy(data_ + at, bytes, count); // empty input may be a null pointer
         size_ = at + count;
     }
-    [[gnu::always_inline]] void push_back(char byte) { append(&byte, 1); }
+    [[KVILT_ALWAYS_INLINE]] void push_back(char byte) { append(&byte, 1); }
 
     operator Bytes() const noexcept { return {data_, size_}; } // NOLINT: intentionally implicit
 
 private:
-    [[gnu::noinline]] void grow(std::size_t count) {
+    [[KVILT_NOINLINE]] void grow(std::size_t count) {
         const std::size_t capacity = size_ + count + capacity_; // at least doubles, and leaves room after a long field
         std::unique_ptr<char[]> larger(new char[capacity]);
         std::memcpy(larger.get(), data_, size_);

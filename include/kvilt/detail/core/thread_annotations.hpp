@@ -13,13 +13,9 @@
 // checked.
 #pragma once
 
-#include <mutex>
+#include <kvilt/detail/env/os/compiler.hpp>
 
-#if defined(__clang__)
-#define KVILT_THREAD_ANNOTATION(x) __attribute__((x))
-#else
-#define KVILT_THREAD_ANNOTATION(x)
-#endif
+#include <mutex>
 
 // The field may be read or written only while `mutex` is held.
 #define KVILT_GUARDED_BY(mutex) KVILT_THREAD_ANNOTATION(guarded_by(mutex))
@@ -41,17 +37,17 @@ namespace kvilt::detail {
 // Stands for every mutex that serves one purpose, such as the writer locks of all engines.
 struct KVILT_THREAD_ANNOTATION(capability("mutex")) LockRole {};
 
-#if defined(__clang__)
+#ifdef KVILT_THREAD_ANALYSIS
 
 template <class Mutex>
-class __attribute__((capability("mutex"))) CheckedMutex : public Mutex {};
+class KVILT_THREAD_ANNOTATION(capability("mutex")) CheckedMutex : public Mutex {};
 
 // An annotated std::lock_guard.
 template <class Mutex>
-class __attribute__((scoped_lockable)) MutexLock {
+class KVILT_THREAD_ANNOTATION(scoped_lockable) MutexLock {
 public:
-    explicit MutexLock(Mutex& mutex) __attribute__((acquire_capability(mutex))) : guard_(mutex) {}
-    ~MutexLock() __attribute__((release_capability())) {}
+    explicit MutexLock(Mutex& mutex) KVILT_THREAD_ANNOTATION(acquire_capability(mutex)) : guard_(mutex) {}
+    ~MutexLock() KVILT_THREAD_ANNOTATION(release_capability()) {}
 
 private:
     std::lock_guard<Mutex> guard_;
@@ -59,14 +55,14 @@ private:
 
 // An annotated std::unique_lock, for use with a condition variable or for unlocking early.
 template <class Mutex>
-class __attribute__((scoped_lockable)) UniqueLock : public std::unique_lock<Mutex> {
+class KVILT_THREAD_ANNOTATION(scoped_lockable) UniqueLock : public std::unique_lock<Mutex> {
 public:
-    explicit UniqueLock(CheckedMutex<Mutex>& mutex) __attribute__((acquire_capability(mutex)))
+    explicit UniqueLock(CheckedMutex<Mutex>& mutex) KVILT_THREAD_ANNOTATION(acquire_capability(mutex))
         : std::unique_lock<Mutex>(mutex) {}
-    ~UniqueLock() __attribute__((release_capability())) {}
+    ~UniqueLock() KVILT_THREAD_ANNOTATION(release_capability()) {}
 
-    void lock() __attribute__((acquire_capability())) { std::unique_lock<Mutex>::lock(); }
-    void unlock() __attribute__((release_capability())) { std::unique_lock<Mutex>::unlock(); }
+    void lock() KVILT_THREAD_ANNOTATION(acquire_capability()) { std::unique_lock<Mutex>::lock(); }
+    void unlock() KVILT_THREAD_ANNOTATION(release_capability()) { std::unique_lock<Mutex>::unlock(); }
 };
 
 // A mutex that annotations refer to by the LockRole that `Role::role()` names. Lock it with MutexLock or UniqueLock.
@@ -74,30 +70,32 @@ template <class Mutex, class Role>
 class RoleMutex : public Mutex {};
 
 template <class Mutex, class Role>
-class __attribute__((scoped_lockable)) MutexLock<RoleMutex<Mutex, Role>> {
+class KVILT_THREAD_ANNOTATION(scoped_lockable) MutexLock<RoleMutex<Mutex, Role>> {
 public:
-    explicit MutexLock(Mutex& mutex) __attribute__((acquire_capability(Role::role()))) : guard_(mutex) {}
-    ~MutexLock() __attribute__((release_capability())) {}
+    explicit MutexLock(Mutex& mutex) KVILT_THREAD_ANNOTATION(acquire_capability(Role::role())) : guard_(mutex) {}
+    ~MutexLock() KVILT_THREAD_ANNOTATION(release_capability()) {}
 
 private:
     std::lock_guard<Mutex> guard_;
 };
 
 template <class Mutex, class Role>
-class __attribute__((scoped_lockable)) UniqueLock<RoleMutex<Mutex, Role>> : public std::unique_lock<Mutex> {
+class KVILT_THREAD_ANNOTATION(scoped_lockable) UniqueLock<RoleMutex<Mutex, Role>> : public std::unique_lock<Mutex> {
 public:
-    explicit UniqueLock(Mutex& mutex) __attribute__((acquire_capability(Role::role())))
+    explicit UniqueLock(Mutex& mutex) KVILT_THREAD_ANNOTATION(acquire_capability(Role::role()))
         : std::unique_lock<Mutex>(mutex) {}
-    UniqueLock(Mutex& mutex, std::defer_lock_t defer) __attribute__((locks_excluded(Role::role())))
+    UniqueLock(Mutex& mutex, std::defer_lock_t defer) KVILT_THREAD_ANNOTATION(locks_excluded(Role::role()))
         : std::unique_lock<Mutex>(mutex, defer) {}
     // The analysis does not see the call that locked the mutex, so it treats this constructor as the acquisition.
-    UniqueLock(Mutex& mutex, std::adopt_lock_t adopt) __attribute__((acquire_capability(Role::role())))
+    UniqueLock(Mutex& mutex, std::adopt_lock_t adopt) KVILT_THREAD_ANNOTATION(acquire_capability(Role::role()))
         : std::unique_lock<Mutex>(mutex, adopt) {}
-    ~UniqueLock() __attribute__((release_capability())) {}
+    ~UniqueLock() KVILT_THREAD_ANNOTATION(release_capability()) {}
 
-    void lock() __attribute__((acquire_capability())) { std::unique_lock<Mutex>::lock(); }
-    bool try_lock() __attribute__((try_acquire_capability(true))) { return std::unique_lock<Mutex>::try_lock(); }
-    void unlock() __attribute__((release_capability())) { std::unique_lock<Mutex>::unlock(); }
+    void lock() KVILT_THREAD_ANNOTATION(acquire_capability()) { std::unique_lock<Mutex>::lock(); }
+    bool try_lock() KVILT_THREAD_ANNOTATION(try_acquire_capability(true)) {
+        return std::unique_lock<Mutex>::try_lock();
+    }
+    void unlock() KVILT_THREAD_ANNOTATION(release_capability()) { std::unique_lock<Mutex>::unlock(); }
 };
 
 template <class Mutex, class Role, class... Tag>

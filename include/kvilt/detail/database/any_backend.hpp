@@ -39,7 +39,7 @@ namespace kvilt::detail {
 // Identifies a type across shared libraries, and without RTTI.
 template <class T>
 std::string_view type_identity_text() noexcept {
-    return __PRETTY_FUNCTION__;
+    return KVILT_FUNCTION_SIGNATURE;
 }
 
 // A non-owning reference to a callable, valid for one call. Fits in two registers.
@@ -47,7 +47,7 @@ template <class... Arguments>
 struct Callback {
     template <class Function>
     static Callback to(Function& function) noexcept {
-        return {const_cast<void*>(static_cast<const void*>(__builtin_addressof(function))),
+        return {const_cast<void*>(static_cast<const void*>(KVILT_ADDRESS_OF(function))),
                 [](void* erased, Arguments... arguments) { (*static_cast<Function*>(erased))(arguments...); }};
     }
     template <class Function>

@@ -35,7 +35,7 @@ public:
     }
 
 private:
-    [[gnu::always_inline]] bool show_entry() {
+    [[KVILT_ALWAYS_INLINE]] bool show_entry() {
         key = cursor_.key();
         value = cursor_.value();
         return true;
@@ -101,15 +101,15 @@ public:
     // Inlines the whole lookup, as get() does in a store without type erasure. This makes up for most of the cost of
     // the two indirect calls that type erasure adds. Rings and remote stores are excluded, because their read paths are
     // too large to inline.
-    [[gnu::flatten]] Result<bool> view_newest(Bytes key, Callback<Bytes> use) const final {
+    [[KVILT_FLATTEN]] Result<bool> view_newest(Bytes key, Callback<Bytes> use) const final {
         const UseValue<Callback<Bytes>> use_value{use};
         if constexpr (Provides<B, Capability::embedded> && !Provides<B, Capability::replicated>)
             return backend_.read(key, {}, use_value);
         else
             return read(key, nullptr, Callback<const Record&>::to(use_value));
     }
-    [[gnu::noinline]] Result<bool> read(Bytes key, const void* snapshot,
-                                        const Callback<const Record&>& use) const final {
+    [[KVILT_NOINLINE]] Result<bool> read(Bytes key, const void* snapshot,
+                                         const Callback<const Record&>& use) const final {
         return backend_.read(key, at(snapshot), use);
     }
     Result<void> read_many(std::span<const Bytes> keys, const void* snapshot,
@@ -173,8 +173,8 @@ private:
     }
 
     template <class Condition>
-    [[gnu::always_inline]] auto write_fenced(Bytes key, const std::optional<Bytes>& value, const Condition& condition,
-                                             const ExpiringWriteOptions& options, const Fence* fence) {
+    [[KVILT_ALWAYS_INLINE]] auto write_fenced(Bytes key, const std::optional<Bytes>& value, const Condition& condition,
+                                              const ExpiringWriteOptions& options, const Fence* fence) {
         if constexpr (forwards<Capability::fences>)
             if (fence != nullptr) return backend_.write(key, value, condition, narrow(options), *fence);
         return backend_.write(key, value, condition, narrow(options));

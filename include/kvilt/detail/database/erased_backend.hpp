@@ -127,7 +127,7 @@ public:
     void release_snapshot(const ReadPoint& at) const noexcept { any_->release_snapshot(at.snapshot); }
 
 private:
-    [[gnu::noinline]] Result<bool> view_at(Bytes key, const void* snapshot, Callback<Bytes> use) const {
+    [[KVILT_NOINLINE]] Result<bool> view_at(Bytes key, const void* snapshot, Callback<Bytes> use) const {
         const UseValue<Callback<Bytes>> use_value{use};
         return any_->read(key, snapshot, Callback<const Record&>::to(use_value));
     }

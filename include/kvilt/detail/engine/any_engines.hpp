@@ -100,7 +100,7 @@ struct HistoryPosition {
     LogPosition log{};          // at or before the next frame
 };
 
-[[gnu::cold]] inline std::unexpected<Error> history_gap(const std::string& why) {
+[[KVILT_COLD]] inline std::unexpected<Error> history_gap(const std::string& why) {
     return failure(Errc::gap, "read changes", why + "; take a fresh copy with kvilt::copy_and_subscribe()");
 }
 

@@ -52,7 +52,7 @@ KVILT_DECL Result<std::string> read_text(FileSystem& files, const std::string& p
 // them apart. A restored backup or a checkpoint gets a new lineage (see Manifest::lineage_name), and a copy made with
 // `cp -r` has a different location.
 struct BackupSource {
-    static constexpr const char* name = "/SOURCE";
+    static constexpr const char* name = "SOURCE";
     // Set only if kvilt created the store as a copy of another. Backups made by kvilt 0.6.0 do not record it.
     std::string lineage{};
     FileId id{};             // identifies the directory; only the inode is stored
@@ -81,7 +81,7 @@ struct BackupFile {
 };
 
 struct BackupList {
-    static constexpr const char* name = "/FILES";
+    static constexpr const char* name = "FILES";
 
     std::uint64_t made_s = 0; // creation time in seconds since the Unix epoch
     std::vector<BackupFile> files{};
@@ -144,7 +144,7 @@ public:
     KVILT_DECL Result<void> add_manifest(const std::string& place, const ManifestState& manifest) override;
 
 private:
-    std::string place_of(const std::string& path) const { return to_.directory + "/" + path; }
+    std::string place_of(const std::string& path) const { return detail::join_path(to_.directory, path); }
 
     KVILT_DECL Result<void> check_same_identity(std::uint64_t identity) const;
 

@@ -18,13 +18,13 @@ KVILT_DECL Result<std::string> read_text(FileSystem& files, const std::string& p
 }
 
 KVILT_DECL Result<BackupSource> BackupSource::of_store(FileSystem& files, const std::string& directory) {
-    KVILT_TRY_ASSIGN(text, read_text(files, directory + Manifest::lineage_name));
+    KVILT_TRY_ASSIGN(text, read_text(files, detail::join_path(directory, Manifest::lineage_name)));
     KVILT_TRY_ASSIGN(id, files.identify(directory));
     return BackupSource{text.substr(0, text.find('\n')), id, directory};
 }
 
 KVILT_DECL Result<BackupSource> BackupSource::of_backup(FileSystem& files, const std::string& backup) {
-    KVILT_TRY_ASSIGN(text, read_text(files, backup + name));
+    KVILT_TRY_ASSIGN(text, read_text(files, detail::join_path(backup, name)));
     BackupSource source{.lineage = text};
     const std::size_t first = text.find('\n');
     const std::size_t second = first == text.npos ? first : text.find('\n', first + 1);
@@ -43,8 +43,7 @@ KVILT_DECL bool BackupSource::continues(const BackupSource& earlier) const noexc
 
 KVILT_DECL std::uint64_t take_offset(std::string& path) {
     const std::size_t dot = path.rfind('.');
-    const std::size_t name = path.rfind('/') + 1;
-    if (dot == path.npos || !Bytes(path).substr(name).starts_with("log-")) return 0;
+    if (dot == path.npos || !detail::file_name_of(path).starts_with("log-")) return 0;
     std::uint64_t offset = 0;
     std::from_chars(path.data() + dot + 1, path.data() + path.size(), offset);
     path.resize(dot);
@@ -81,7 +80,8 @@ KVILT_DECL std::optional<BackupList> BackupList::decode(Bytes text) {
         const bool valid =
             parse(take(' '), 16, file.hash) && parse(take(' '), 10, file.origin) && parse(take(' '), 10, file.bytes);
         file.path = take('\n');
-        if (!valid || file.path.empty() || file.path.front() == '/' || file.path.find("..") != std::string::npos)
+        if (!valid || file.path.empty() || !detail::root_of(file.path).empty() ||
+            file.path.find("..") != std::string::npos)
             return std::nullopt;
         list.files.push_back(std::move(file));
     }
@@ -89,7 +89,8 @@ KVILT_DECL std::optional<BackupList> BackupList::decode(Bytes text) {
 }
 
 KVILT_DECL BackupList BackupList::read(const Environment& environment, const std::string& directory) {
-    return decode(read_text(*environment.files, directory + name).value_or("")).value_or(BackupList());
+    return decode(read_text(*environment.files, detail::join_path(directory, name)).value_or(""))
+        .value_or(BackupList());
 }
 
 KVILT_DECL std::string BackupList::hexadecimal(std::uint64_t number) {
@@ -226,7 +227,8 @@ KVILT_DECL Result<void> BackupWriter::add_existing(const std::string& path) {
 }
 
 KVILT_DECL Result<void> BackupWriter::check_same_identity(std::uint64_t identity) const {
-    const auto file = environment_.files->open(earlier_->directory + "/" + manifest_name(1), OpenMode::read);
+    const auto file =
+        environment_.files->open(detail::join_path(earlier_->directory, manifest_name(1)), OpenMode::read);
     char bytes[FileHeader::bytes] = {};
     // Ignore an unreadable manifest here. verify() will report it.
     if (!file || !(*file)->read_at(0, bytes, sizeof bytes)) return {};
@@ -237,7 +239,7 @@ KVILT_DECL Result<void> BackupWriter::check_same_identity(std::uint64_t identity
 }
 
 KVILT_DECL bool BackupWriter::share(const BackupFile& file) const {
-    const std::string earlier = earlier_->directory + "/" + file.path;
+    const std::string earlier = detail::join_path(earlier_->directory, file.path);
     CopyProgress unseen;
     return copy_backup_file(environment_, earlier, file, {}, unseen).value_or(false) &&
            environment_.files->link(earlier, place_of(file.path)).has_value();

@@ -93,8 +93,8 @@ public:
     // ---- writing
 
     template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
-    [[gnu::always_inline]] Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
-                                              const Fences&... fences) {
+    [[KVILT_ALWAYS_INLINE]] Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
+                                               const Fences&... fences) {
         const Cell cell{.kind = value ? Kind::put : Kind::tombstone, .value = value.value_or(Bytes())};
         if constexpr (TtlOptions<Options>) {
             KVILT_TRY_ASSIGN(deadline, value ? deadline_of(options) : no_deadline);
@@ -238,7 +238,7 @@ public:
 
     // Reads the newest record of a key. Used by ring nodes, which take no snapshots and check deadlines themselves.
     template <class Use>
-    [[gnu::always_inline]] Result<bool> read_newest(Bytes key, Use&& use) const
+    [[KVILT_ALWAYS_INLINE]] Result<bool> read_newest(Bytes key, Use&& use) const
         requires(!expires)
     {
         const auto entered = state_->exclusive_use.enter();
@@ -566,7 +566,7 @@ public:
 
     // Applies a commit of another process to this read-only engine. `records` is the body of a verified frame, in
     // writable memory that outlives the engine. Returns false, and changes nothing, unless it is the very next commit.
-    [[gnu::cold]] bool apply_foreign_commit(Bytes records)
+    [[KVILT_COLD]] bool apply_foreign_commit(Bytes records)
         requires(P::tables && P::durable)
     {
         KVILT_ASSERT(state_->options.read_only); // a flush would look for the records in this engine's WAL
@@ -612,7 +612,7 @@ public:
     }
 
     // Applies back-pressure after a commit that ends at `end`, and syncs the log if necessary.
-    [[gnu::always_inline]] Result<void> after_commit(LogPosition end, std::size_t bytes, const WriteOptions& options)
+    [[KVILT_ALWAYS_INLINE]] Result<void> after_commit(LogPosition end, std::size_t bytes, const WriteOptions& options)
         KVILT_EXCLUDES(writer_lock) {
         maintenance_.after_commit(bytes);
         if constexpr (P::durable)
@@ -628,7 +628,7 @@ public:
             return options.sync;
     }
 
-    [[gnu::always_inline]] static Result<void> check_sync(const WriteOptions& options) {
+    [[KVILT_ALWAYS_INLINE]] static Result<void> check_sync(const WriteOptions& options) {
         if (!P::durable && options.sync) return cannot_sync();
         return {};
     }
@@ -647,7 +647,7 @@ public:
         return commit_frame(LogRecord::bytes_for(record), grows, Always(), append_fenced, options);
     }
 
-    [[gnu::always_inline]] Result<LogPosition> append(const Record& record) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_ALWAYS_INLINE]] Result<LogPosition> append(const Record& record) KVILT_REQUIRES(writer_lock) {
         const auto fill = [&](char* at, Sequence first) {
             Record numbered = record;
             numbered.sequence = first;
@@ -667,7 +667,7 @@ public:
     Result<void> commit_frame(std::size_t body_bytes, bool grows, Check check, Append append,
                               const WriteOptions& options) {
         const auto entered = state_->exclusive_use.enter();
-        const auto prepare = [&]() __attribute__((always_inline)) KVILT_REQUIRES(writer_lock) {
+        const auto prepare = [&]() KVILT_INLINE_LAMBDA KVILT_REQUIRES(writer_lock) {
             return writer_.prepare(body_bytes, grows);
         };
         if constexpr (expires)
@@ -695,9 +695,9 @@ public:
     //    happens.
     // 5. If the sync fails, the frame is already visible. The write returns the error and the store becomes read-only.
     template <class Prepare, class Check, class Append>
-    [[gnu::always_inline]] Result<void> commit_loop(const std::size_t& body_bytes, const Prepare& prepare,
-                                                    [[maybe_unused]] const Check& check, const Append& append,
-                                                    const WriteOptions& options, SyncBy sync_by)
+    [[KVILT_ALWAYS_INLINE]] Result<void> commit_loop(const std::size_t& body_bytes, const Prepare& prepare,
+                                                     [[maybe_unused]] const Check& check, const Append& append,
+                                                     const WriteOptions& options, SyncBy sync_by)
         KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(check_sync(options));
@@ -759,7 +759,7 @@ private:
     };
 
     // Completes a synced write that has written nothing. Its caller relies on the writes before it being durable.
-    [[gnu::cold, gnu::noinline]] Result<void> sync_unwritten() {
+    [[KVILT_COLD, KVILT_NOINLINE]] Result<void> sync_unwritten() {
         if constexpr (P::durable) {
             KVILT_TRY(state_->health.check_writable());
             return sync();
@@ -768,7 +768,7 @@ private:
         }
     }
 
-    [[gnu::cold, gnu::noinline]] static std::unexpected<Error> cannot_sync() {
+    [[KVILT_COLD, KVILT_NOINLINE]] static std::unexpected<Error> cannot_sync() {
         return failure(Errc::invalid_option, "write",
                        "{.sync = true} requires a durable log; use log::Mapped instead of " +
                            std::string(P::LogKind::name));
@@ -913,7 +913,7 @@ private:
     }
 
     // Spares the next open the replay of a long WAL. The WAL makes the flush optional, so a failure is ignored.
-    [[gnu::cold]] void flush_on_close() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+    [[KVILT_COLD]] void flush_on_close() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         const detail::MutexLock lock(state_->maintainer);
         detail::UniqueLock writing(state_->writer);
         const std::size_t bytes = writer_.usage().unflushed_bytes;
@@ -975,7 +975,7 @@ private:
     Writer<P> writer_;
     MaintenanceScheduler<P> maintenance_;
     Reader<P> reader_;
-    [[no_unique_address]] ExpiryOf<P> expiry_; // destroyed first: its timer uses the other members
+    [[KVILT_NO_UNIQUE_ADDRESS]] ExpiryOf<P> expiry_; // destroyed first: its timer uses the other members
 };
 
 } // namespace kvilt::engine

@@ -6,8 +6,8 @@
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
-#include <cerrno>
 #include <new>
 #include <utility>
 
@@ -69,7 +69,7 @@ public:
     // Whether there is a failure, and a full disk or an exhausted quota has caused it.
     bool failed_for_space() const noexcept {
         const detail::MutexLock lock(mutex_);
-        return !failure_ && (failure_.error().os_code == ENOSPC || failure_.error().os_code == EDQUOT);
+        return !failure_ && kvilt::detail::os::is_disk_full(failure_.error().os_code);
     }
 
     void clear_failure() { clear(&failure_); }
@@ -80,7 +80,7 @@ public:
     std::uint32_t failures() const noexcept { return failures_.load(std::memory_order_acquire); }
 
 private:
-    [[gnu::noinline, gnu::cold]] Result<void> first_error() const {
+    [[KVILT_NOINLINE, KVILT_COLD]] Result<void> first_error() const {
         const detail::MutexLock lock(mutex_);
         return failure_.has_value() ? damage_ : failure_;
     }

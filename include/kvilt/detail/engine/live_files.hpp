@@ -60,16 +60,17 @@ public:
                 KVILT_TRY_ASSIGN(file, state_->tables->open_to_copy(table.number, name));
                 KVILT_TRY(to.add_file(place + name, table.bytes, *file));
                 KVILT_TRY(state_->tables->verify_copy(table.number, *to.environment().files,
-                                                      to.directory() + "/" + place + name));
+                                                      detail::join_path(to.directory(), place + name)));
             }
         if constexpr (P::expires)
             if (has_format(manifest_.formats, expiry_format)) {
-                KVILT_TRY(state_->snapshots.clock().copy_to(*to.environment().files, to.directory() + "/" + place));
+                KVILT_TRY(state_->snapshots.clock().copy_to(*to.environment().files,
+                                                            detail::join_path(to.directory(), place)));
                 KVILT_TRY(to.add_existing(place + "CLOCK"));
             }
         if constexpr (P::keeps_history) {
-            KVILT_TRY_ASSIGN(
-                copied, state_->log->history().copy_settings_to(*to.environment().files, to.directory() + "/" + place));
+            KVILT_TRY_ASSIGN(copied, state_->log->history().copy_settings_to(*to.environment().files,
+                                                                             detail::join_path(to.directory(), place)));
             if (copied) KVILT_TRY(to.add_existing(place + "HISTORY"));
         }
         return to.add_manifest(place, manifest_);

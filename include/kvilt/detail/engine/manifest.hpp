@@ -10,7 +10,6 @@
 #include <kvilt/env/environment.hpp>
 
 #include <atomic>
-#include <cerrno>
 #include <cstring>
 #include <memory>
 #include <new>
@@ -39,14 +38,14 @@ public:
 
     // A copy of a store keeps the original's identity, because the checksums depend on it. This file distinguishes the
     // two, so that their backups do not replace each other. See docs/formats/backup.md.
-    static constexpr const char* lineage_name = "/LINEAGE";
+    static constexpr const char* lineage_name = "LINEAGE";
 
     // While destroy() runs, CURRENT is empty and one of these files exists. See docs/formats/manifest.md.
-    static constexpr const char* destroying_name = "/KVILT-DESTROYING";
-    static constexpr const char* destroying_shards_name = "/KVILT-DESTROYING-SHARDS";
+    static constexpr const char* destroying_name = "KVILT-DESTROYING";
+    static constexpr const char* destroying_shards_name = "KVILT-DESTROYING-SHARDS";
 
     // Returns the path of CURRENT, which every store has.
-    static std::string current_path(const std::string& directory) { return directory + "/CURRENT"; }
+    static std::string current_path(const std::string& directory) { return detail::join_path(directory, "CURRENT"); }
     KVILT_DECL static Result<bool> exists(FileSystem& files, const std::string& directory);
 
     // Reads the manifest that CURRENT names. Returns Errc::not_found if there is no store, Errc::incompatible for a
@@ -135,7 +134,7 @@ private:
     // changed. A leftover manifest is harmless, since only the one named in CURRENT is used.
     KVILT_DECL void remove_old_manifests() noexcept;
 
-    std::string path_of(std::uint32_t number) const { return directory_ + "/" + manifest_name(number); }
+    std::string path_of(std::uint32_t number) const { return detail::join_path(directory_, manifest_name(number)); }
     std::string path() const { return path_of(number_); }
 
     KVILT_DECL Result<std::uint32_t> read_current();

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/engine/manifest.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 namespace kvilt::engine {
 
@@ -28,7 +29,7 @@ KVILT_DECL Result<void> Manifest::check_not_foreign(FileSystem& files, const std
     if (const auto names = files.list(directory))
         for (const std::string& name : *names) {
             if (detail::is_numbered(name, "", 6) &&
-                detail::read_head(files, current_path(directory + "/" + name), 64).value_or("") == backup)
+                detail::read_head(files, current_path(detail::join_path(directory, name)), 64).value_or("") == backup)
                 return failure(Errc::incompatible, "open store",
                                directory +
                                    " holds backups, not a store: restore one to a new directory, and open that");
@@ -52,7 +53,7 @@ KVILT_DECL Result<Manifest> Manifest::create(const Environment& environment, con
 
 KVILT_DECL Result<void> Manifest::mark_unfinished(const Environment& environment, const std::string& directory) {
     KVILT_TRY(Manifest(environment, directory).write_current(std::string(unfinished)));
-    KVILT_TRY_ASSIGN(file, environment.files->open(directory + lineage_name, OpenMode::create));
+    KVILT_TRY_ASSIGN(file, environment.files->open(detail::join_path(directory, lineage_name), OpenMode::create));
     KVILT_TRY(file->write_at(0, std::to_string(environment.random->next()) + "\n"));
     KVILT_TRY(file->sync());
     return environment.files->sync_directory(directory);
@@ -68,7 +69,7 @@ KVILT_DECL Result<void> Manifest::point_to_first_manifest(const Environment& env
 }
 
 KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
-    if (deferred_) return failure(Errc::full, "write", directory_ + ": free some disk space", ENOSPC);
+    if (deferred_) return failure(Errc::full, "write", directory_ + ": free some disk space", detail::os::no_space);
     edited_ = true;
     EditEncoder encoded;
     encoded.add(edit.formats);
@@ -149,7 +150,7 @@ KVILT_DECL Result<void> Manifest::sync_kept() const noexcept {
         }
         KVILT_TRY(files_->sync_directory(directory_));
     }
-    KVILT_CATCH(...) { return failure(Errc::full, "sync manifest", {}, ENOMEM); }
+    KVILT_CATCH(...) { return failure(Errc::full, "sync manifest", {}, detail::os::no_memory); }
     unsynced_->store(0);
     return {};
 }
@@ -183,7 +184,7 @@ KVILT_DECL Result<std::uint32_t> Manifest::read_current() {
     if (number) return *number;
     KVILT_TRY(check_not_foreign(*files_, directory_));
     for (const char* marker : {destroying_name, destroying_shards_name})
-        if (count == 0 && files_->exists(directory_ + marker).value_or(false))
+        if (count == 0 && files_->exists(detail::join_path(directory_, marker)).value_or(false))
             return failure(Errc::incompatible, "open store",
                            directory_ + " is partly destroyed: call kvilt::destroy() again to remove the rest");
     return failure(Errc::corruption, "open store", current + " does not name a manifest" + damage_cure);
@@ -198,7 +199,7 @@ KVILT_DECL Result<std::uint32_t> Manifest::missing_current() {
         for (const std::string& name : *names)
             if (detail::may_hold_records(*files_, directory_, name))
                 return failure(Errc::corruption, "open store",
-                               directory_ + "/CURRENT is missing, but " + name + " exists" + damage_cure);
+                               current_path(directory_) + " is missing, but " + name + " exists" + damage_cure);
     return failure(Errc::not_found, "open store",
                    directory_ + " holds no store; one is created only with {.create = true, .read_only = false}");
 }
@@ -298,7 +299,7 @@ KVILT_DECL std::string Manifest::encode_header(const ManifestState& state) const
 }
 
 KVILT_DECL Result<void> Manifest::write_current(const std::string& text) {
-    std::string temporary = directory_ + "/CURRENT.new";
+    std::string temporary = detail::join_path(directory_, "CURRENT.new");
     KVILT_TRY_ASSIGN(file, detail::create_temporary(*files_, temporary));
     KVILT_TRY(file->write_at(0, text));
     KVILT_TRY(file->sync());

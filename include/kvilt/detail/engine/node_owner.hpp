@@ -63,7 +63,7 @@ private:
         KVILT_DECL std::string encode() const;
     };
 
-    std::string path() const { return node_ + "/" + file_name; }
+    std::string path() const { return detail::join_path(node_, file_name); }
     Result<FileId> store_id() const { return known_ ? Result<FileId>(known_->id) : files_.identify(store_); }
     bool is_substitute() const noexcept { return known_ && known_->is_substitute; }
     KVILT_DECL bool has_manifest(const std::string& directory) const;

@@ -54,10 +54,9 @@ KVILT_DECL bool NodeOwner::is_store_path(const std::string& path) const {
     std::string one = lexically_normal(path), other = lexically_normal(store_);
     while (one != other) { // a symbolic link may lead to a common ancestor
         if (const auto id = files_.identify(one)) return files_.identify(other) == *id;
-        const std::size_t slash = one.rfind('/');
-        if (slash == one.npos || !other.ends_with(Bytes(one).substr(slash))) return false;
-        other.resize(other.size() - (one.size() - slash));
-        one.resize(slash);
+        if (one == detail::root_of(one) || detail::file_name_of(one) != detail::file_name_of(other)) return false;
+        one.resize(detail::directory_of(one).size());
+        other.resize(detail::directory_of(other).size());
     }
     return true;
 }
@@ -95,7 +94,7 @@ KVILT_DECL Result<bool> NodeOwner::is_external() const {
     KVILT_TRY(below);
     std::string ancestor = node_;
     for (int depth = 0; depth < depth_max; ++depth) {
-        auto id = files_.identify(ancestor += "/..");
+        auto id = files_.identify(ancestor = detail::join_path(ancestor, ".."));
         if (!id || *id == *below) break;
         if (*id == store) return false;
         if (identity_ != 0 && has_manifest(ancestor))

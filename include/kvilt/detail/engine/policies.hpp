@@ -88,8 +88,8 @@ struct EngineOptions : OpenOptions {
     std::size_t memory_bytes_max = 0; // 0 leaves each component with its own limit
     // The slot and format name of each policy that stores data on disk. On open, they must match the manifest.
     std::vector<std::pair<std::string, std::string>> formats{};
-    [[no_unique_address]] std::conditional_t<P::expires, ExpiryOptions<P>, NoOptions> expiry{};
-    [[no_unique_address]] typename MonitorOf<P>::Options monitor{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<P::expires, ExpiryOptions<P>, NoOptions> expiry{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename MonitorOf<P>::Options monitor{};
     // Set for ring nodes with SSTables and a WAL; see Writer::prepare_in_reserve(). If null, the engine keeps no
     // reserve.
     std::shared_ptr<const ReserveUsers> reserve_users{};

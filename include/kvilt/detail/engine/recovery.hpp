@@ -5,6 +5,7 @@
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
 #include <kvilt/detail/engine/state.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 #include <memory>
 #include <string>
@@ -237,7 +238,7 @@ private:
 
     Result<void> defer(ManifestState next) {
         disk().manifest->defer(std::move(next));
-        state_->health.reject_writes_after({Errc::full, ENOSPC, "open store", disk().directory});
+        state_->health.reject_writes_after({Errc::full, detail::os::no_space, "open store", disk().directory});
         return {};
     }
 

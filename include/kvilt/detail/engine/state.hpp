@@ -93,10 +93,10 @@ struct SuperVersion {
     RangeTombstonesPtr range_tombstones{}; // LSM stores only: the tombstones that may cover a record in this view
 
     // Returns true if a range tombstone hides `record` from a reader at sequence `at`.
-    [[gnu::always_inline]] bool hides(const Record& record, Sequence at) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool hides(const Record& record, Sequence at) const noexcept {
         return range_tombstones != nullptr && range_tombstones->hides(record.key, record.sequence, at);
     }
-    [[gnu::noinline, gnu::cold]] bool hides(const LogRecord& record, Sequence at) const noexcept {
+    [[KVILT_NOINLINE, KVILT_COLD]] bool hides(const LogRecord& record, Sequence at) const noexcept {
         return hides(record.record(), at);
     }
 
@@ -201,19 +201,19 @@ struct State {
 
     EngineOptions<P> options;
     detail::CreatorProcess creator{};
-    [[no_unique_address]] StoreDirectoryOf<P> disk{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] StoreDirectoryOf<P> disk{};
     ShardGroup* shard_group = nullptr; // null for a store with one shard
     // Created on first use; see detail/collections/schema/collections_in_use.hpp.
     std::shared_ptr<void> collections_in_use{};
     Health<Threads> health{};
-    [[no_unique_address]] mutable typename MonitorOf<P>::type monitor{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename MonitorOf<P>::type monitor{};
     typename MonitoredSnapshotsOf<P, SnapshotsOf<P>>::type snapshots{};
     EmptyRanges<Threads, SnapshotsOf<P>> empty_ranges{snapshots};
     Counters<Threads> counters{};
 
     std::unique_ptr<typename P::Log> log{};
     std::unique_ptr<typename TablesOf<P>::type> tables{};
-    [[no_unique_address]] detail::CheckedMutex<typename Threads::Mutex> freeing{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] detail::CheckedMutex<typename Threads::Mutex> freeing{};
     std::vector<SegmentNumber> ready_segments KVILT_GUARDED_BY(freeing){};
     std::size_t retired_segments KVILT_GUARDED_BY(freeing) = 0; // retired, but not yet in ready_segments
     int segment_readers KVILT_GUARDED_BY(freeing) = 0;
@@ -221,9 +221,9 @@ struct State {
     Epochs<Threads> epochs{}; // destroyed before the objects that its retired items refer to
     VersionCopies<Threads> copies{epochs};
 
-    [[no_unique_address]] detail::RoleMutex<WaiterCountingMutex<Threads>, MaintainerRole> maintainer{};
-    [[no_unique_address]] detail::CheckedMutex<GroupCommitLock<Threads>> syncer{};
-    [[no_unique_address]] WriterMutex writer{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] detail::RoleMutex<WaiterCountingMutex<Threads>, MaintainerRole> maintainer{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] detail::CheckedMutex<GroupCommitLock<Threads>> syncer{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] WriterMutex writer{};
     WriteGate<Threads> gate{};
 
     Atomic<bool> work_pending{false};     // a memtable is frozen, or segments are waiting to be freed
@@ -242,12 +242,12 @@ struct State {
     // Recovery::index_recovered().
     SegmentNumber stale_until = 0;
     std::size_t bytes_replayed_again = 0; // the part of the WAL that an earlier open or close had already listed
-    [[no_unique_address]] kvilt::detail::ExclusiveUse<Threads> exclusive_use{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] kvilt::detail::ExclusiveUse<Threads> exclusive_use{};
 
     // Returns the manifest of an open engine. Only recovery, which runs before the engine is shared, uses
     // `disk.manifest` directly.
-    [[gnu::always_inline]] Manifest& manifest() KVILT_REQUIRES(maintainer_lock) { return *disk.manifest; }
-    [[gnu::always_inline]] const Manifest& manifest() const KVILT_REQUIRES(maintainer_lock) { return *disk.manifest; }
+    [[KVILT_ALWAYS_INLINE]] Manifest& manifest() KVILT_REQUIRES(maintainer_lock) { return *disk.manifest; }
+    [[KVILT_ALWAYS_INLINE]] const Manifest& manifest() const KVILT_REQUIRES(maintainer_lock) { return *disk.manifest; }
 
     // Puts the store into read-only mode if its files have been deleted.
     Result<void> check_present() {

@@ -3,11 +3,12 @@
 
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/store_copies.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 namespace kvilt::engine {
 
 KVILT_DECL StorePermissions::StorePermissions(const FileSystem& files, const std::string& store)
-    : directory_(files.status(store + "/.")), file_(files.status(Manifest::current_path(store))) {
+    : directory_(files.status(detail::join_path(store, "."))), file_(files.status(Manifest::current_path(store))) {
     if (!directory_) return;
     if (!file_ || file_->is_special) file_ = directory_;
     // The original may have been write-protected, but the copy has yet to be written.
@@ -16,7 +17,7 @@ KVILT_DECL StorePermissions::StorePermissions(const FileSystem& files, const std
 }
 
 KVILT_DECL Result<void> StorePermissions::create_directory(FileSystem& files, const std::string& directory) {
-    const auto existing = files.status(directory + "/.");
+    const auto existing = files.status(detail::join_path(directory, "."));
     KVILT_TRY(files.create_directory(directory));
     if (!directory_) return {};
     KVILT_ASSERT(file_.has_value());
@@ -26,7 +27,8 @@ KVILT_DECL Result<void> StorePermissions::create_directory(FileSystem& files, co
         directory_->group = file_->group = existing->group;
     }
     // Only a directory that the caller has prepared may be reached through a symbolic link.
-    files.set_permissions(existing ? directory + "/." : directory.substr(0, directory.find_last_not_of('/') + 1),
+    files.set_permissions(existing ? detail::join_path(directory, ".")
+                                   : std::string(detail::without_final_separators(directory)),
                           *directory_);
     return {};
 }
@@ -41,13 +43,13 @@ KVILT_DECL Result<void> prepare_checkpoint(const Environment& environment, const
     KVILT_TRY_ASSIGN(there, files.exists(directory));
     if (there) {
         KVILT_TRY_ASSIGN(names, files.list(directory));
-        if (!names.empty())
+        if (!detail::counts_as_empty(names))
             return failure(Errc::exists, "checkpoint", directory + " is not empty; choose a new directory");
     }
     KVILT_TRY(permissions.create_directory(files, directory));
     KVILT_TRY(Manifest::mark_unfinished(environment, directory));
     permissions.apply_to_file(files, Manifest::current_path(directory));
-    permissions.apply_to_file(files, directory + Manifest::lineage_name);
+    permissions.apply_to_file(files, detail::join_path(directory, Manifest::lineage_name));
     return {};
 }
 
@@ -65,13 +67,13 @@ KVILT_DECL Result<void> remove_copy(FileSystem& files, const std::string& direct
                                     const std::vector<std::string>& written) {
     KVILT_TRY_ASSIGN(names, files.list(directory));
     for (const std::string& name : names) {
-        const std::string path = directory + "/" + name;
+        const std::string path = detail::join_path(directory, name);
         if (name == "CURRENT" || files.status(path).value_or(FileStatus()).is_special) continue;
         bool is_known = is_backup_file(name);
         for (const std::string& one : written) is_known = is_known || one == path;
         if (detail::is_numbered(name, "shard-", 1) || detail::is_numbered(name, "node-", 1)) {
             const auto emptied = remove_copy(files, path, written);
-            if (!emptied && emptied.error().os_code != ENOTDIR) return emptied;
+            if (!emptied && emptied.error().os_code != detail::os::not_directory) return emptied;
             if (emptied) remove_if_possible(files, path);
         } else {
             KVILT_TRY(is_known ? files.remove(path) : detail::remove_own(files, path));

@@ -65,7 +65,7 @@ KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_directory(const StoreDire
 KVILT_DECL Result<std::vector<std::string>> list_store_files(FileSystem& files, const std::string& directory);
 
 // The error for `error_if_exists`.
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> store_exists(const std::string& directory);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> store_exists(const std::string& directory);
 
 // Creates the directory if necessary and allowed, locks it, and reads the manifest. Returns false if it does not
 // contain a store yet and the caller may create one. Starts over if the directory is removed or replaced during the

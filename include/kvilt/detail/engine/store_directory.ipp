@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/backend/catalogue_place.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 #include <cstdlib>
 
@@ -10,8 +11,7 @@ namespace kvilt::engine {
 
 KVILT_DECL std::string StoreDirectory::resolve_user_path(const std::string& path) const {
     std::string whole = environment.files->absolute(path);
-    if (is_within(whole, directory)) whole.insert(0, whole.front() == '/' ? "/." : "./");
-    return whole;
+    return is_within(whole, directory) ? detail::respelled(std::move(whole)) : whole;
 }
 
 KVILT_DECL Result<void> StoreDirectory::check_present() const {
@@ -22,12 +22,13 @@ KVILT_DECL Result<void> StoreDirectory::check_present() const {
 
 KVILT_DECL Result<void> StoreDirectory::copy_catalogue_to(const std::string& checkpoint) const {
     constexpr const char* name = detail::CataloguePlace::file_name;
-    const auto from = environment.files->open(directory + name, OpenMode::read);
+    const auto from = environment.files->open(detail::join_path(directory, name), OpenMode::read);
     if (!from) return from.error() == Errc::not_found ? Result<void>() : std::unexpected(from.error());
     KVILT_TRY_ASSIGN(size, (*from)->size());
     std::string bytes(size, '\0');
     KVILT_TRY((*from)->read_at(0, bytes.data(), bytes.size()));
-    KVILT_TRY_ASSIGN(to, environment.files->open(resolve_user_path(checkpoint) + name, OpenMode::create));
+    KVILT_TRY_ASSIGN(to,
+                     environment.files->open(detail::join_path(resolve_user_path(checkpoint), name), OpenMode::create));
     return to->write_at(0, bytes);
 }
 
@@ -120,9 +121,10 @@ KVILT_DECL Result<std::vector<std::string>> list_store_files(FileSystem& files, 
     };
     std::vector<std::string> own;
     for (std::string& name : names) {
-        auto origin = detail::origin_of(files, directory + "/" + name, manifest ? manifest->identity() : 0);
+        auto origin = detail::origin_of(files, detail::join_path(directory, name), manifest ? manifest->identity() : 0);
         // A bad sector must not keep a node from being rebuilt, but missing permissions must.
-        if (!origin && origin.error().os_code != EIO) return std::unexpected(std::move(origin).error());
+        if (!origin && origin.error().os_code != detail::os::device_error)
+            return std::unexpected(std::move(origin).error());
         if (!origin || *origin == detail::Origin::store || is_referenced(name)) own.push_back(std::move(name));
     }
     return own;

@@ -29,11 +29,11 @@ template <bool many>
 class ExclusiveUseOf {
 public:
     struct Scope {
-        [[gnu::always_inline]] ~Scope() {} // non-trivial, to avoid unused-variable warnings
+        [[KVILT_ALWAYS_INLINE]] ~Scope() {} // non-trivial, to avoid unused-variable warnings
     };
 
-    [[gnu::always_inline]] static Scope enter() noexcept { return {}; }
-    [[gnu::always_inline]] static void share_with(ExclusiveUseOf&) noexcept {}
+    [[KVILT_ALWAYS_INLINE]] static Scope enter() noexcept { return {}; }
+    [[KVILT_ALWAYS_INLINE]] static void share_with(ExclusiveUseOf&) noexcept {}
 };
 
 template <>
@@ -43,14 +43,14 @@ class ExclusiveUseOf<false> {
 public:
     class [[nodiscard]] Scope {
     public:
-        [[gnu::always_inline]] explicit Scope([[maybe_unused]] Owner& owner) noexcept {
+        [[KVILT_ALWAYS_INLINE]] explicit Scope([[maybe_unused]] Owner& owner) noexcept {
 #ifndef NDEBUG
             acquired_ = acquire(owner);
 #endif
         }
         Scope(const Scope&) = delete;
         Scope& operator=(const Scope&) = delete;
-        [[gnu::always_inline]] ~Scope() {
+        [[KVILT_ALWAYS_INLINE]] ~Scope() {
 #ifndef NDEBUG
             if (acquired_ != nullptr) release(*acquired_);
 #endif
@@ -64,7 +64,7 @@ public:
     ExclusiveUseOf(const ExclusiveUseOf&) = delete;
     ExclusiveUseOf& operator=(const ExclusiveUseOf&) = delete;
 
-    [[gnu::always_inline]] Scope enter() const noexcept { return Scope(*owner_); }
+    [[KVILT_ALWAYS_INLINE]] Scope enter() const noexcept { return Scope(*owner_); }
 
     // Makes entering this part of a store count as entering `whole`, which must outlive it.
     void share_with(ExclusiveUseOf& whole) noexcept { owner_ = whole.owner_; }

@@ -4,8 +4,7 @@
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/process/access_flag.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
-
-#include <pthread.h>
+#include <kvilt/detail/env/os/process_events.hpp>
 
 namespace kvilt::detail {
 
@@ -13,12 +12,12 @@ namespace kvilt::detail {
 // that failed.
 inline void count_forks() {
     static Process& process = Process::current();
-    static const int registered = ::pthread_atfork(nullptr, nullptr, [] {
+    static const bool registered = os::at_fork(nullptr, nullptr, [] {
         ++process.forks;
         AccessFlag::count_fork(process);
         process.creating.unlock(); // its owner does not exist in the child
     });
-    if (registered != 0) throw_bad_alloc();
+    if (!registered) throw_bad_alloc();
 }
 
 } // namespace kvilt::detail

@@ -25,7 +25,7 @@ public:
         return inherited();
     }
 
-    [[gnu::cold, gnu::noinline]] static std::unexpected<Error> inherited() {
+    [[KVILT_COLD, KVILT_NOINLINE]] static std::unexpected<Error> inherited() {
         return failure(Errc::closed, "use store",
                        "the parent process opened the store before fork(): open it in this process instead");
     }
@@ -54,7 +54,9 @@ public:
     }
     void close() noexcept { open_at_.store(~std::uint32_t{0}, std::memory_order_relaxed); }
 
-    [[gnu::always_inline]] bool is_open() const noexcept { return open_at_.load(std::memory_order_relaxed) == *forks_; }
+    [[KVILT_ALWAYS_INLINE]] bool is_open() const noexcept {
+        return open_at_.load(std::memory_order_relaxed) == *forks_;
+    }
 
 private:
     static constexpr std::uint32_t no_forks = 0;
@@ -64,7 +66,7 @@ private:
 };
 
 // Leaks an object that a forked child must not destroy. It stays reachable, so leak checkers do not report it.
-[[gnu::cold, gnu::noinline]] inline void leak(const void* object) noexcept {
+[[KVILT_COLD, KVILT_NOINLINE]] inline void leak(const void* object) noexcept {
     struct Leaked {
         const void* object;
         Leaked* next;

@@ -30,15 +30,17 @@
 
 namespace kvilt::detail {
 
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> store_is_closed() {
+[[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> store_is_closed() {
     return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
 }
 
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> handle_is_closed();
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> handle_is_closed();
 
-[[noreturn, gnu::cold]] KVILT_DECL void throw_handle_is_closed();
+[[noreturn, KVILT_COLD]] KVILT_DECL void throw_handle_is_closed();
 
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> opened_by_other_build();
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> opened_by_other_build();
+
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> closed_too_late();
 
 // Whether the calls to a backend are checked with an AccessFlag.
 template <class Backend>
@@ -60,7 +62,7 @@ public:
     KVILT_DECL static std::shared_ptr<Lifetime> make(bool ends_at_fork, const void* watched);
 
     // Explains why a handle has refused a call.
-    [[gnu::cold]] KVILT_DECL static std::unexpected<Error> refusal(const Lifetime* lifetime, Access access);
+    [[KVILT_COLD]] KVILT_DECL static std::unexpected<Error> refusal(const Lifetime* lifetime, Access access);
 
     bool is_open() const noexcept { return open_.is_open(); }
     const OpenFlag& flag() const noexcept { return open_; }
@@ -111,7 +113,7 @@ public:
 
     // Also fails with Errc::invalid_argument if the call would bypass a transaction, and with Errc::incompatible if the
     // store belongs to another build of kvilt.
-    [[gnu::always_inline]] Result<void> check(Access access) const {
+    [[KVILT_ALWAYS_INLINE]] Result<void> check(Access access) const {
         if (admits(access)) [[likely]]
             return {};
         return Lifetime::refusal(lifetime_.get(), access);
@@ -136,7 +138,7 @@ public:
     const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }
 
 private:
-    [[gnu::always_inline]] bool admits(Access access) const {
+    [[KVILT_ALWAYS_INLINE]] bool admits(Access access) const {
         if constexpr (HasAccessFlag<Backend>) {
             if (lifetime_ != nullptr && lifetime_->access().is_clear()) [[likely]]
                 return true;
@@ -146,7 +148,7 @@ private:
                                  RunningTransaction::admits(detail::identity_of(*backend_), access));
         }
     }
-    [[gnu::cold, gnu::noinline]] bool admits_exactly(Access access) const {
+    [[KVILT_COLD, KVILT_NOINLINE]] bool admits_exactly(Access access) const {
         return lifetime_ != nullptr && lifetime_->access().is_of_this_build() && is_open() &&
                RunningTransaction::admits(detail::identity_of(*backend_), access);
     }
@@ -174,7 +176,7 @@ public:
         std::swap(body_, other.body_);
         return *this;
     }
-    [[gnu::noinline]] ~Lease() {
+    [[KVILT_NOINLINE]] ~Lease() {
         if (body_ == nullptr) return;
         if (!body_->creator.is_current()) {
             detail::leak(body_);
@@ -202,7 +204,7 @@ public:
     // Calls step(T&) until it returns false or ends the lifetime. This is cheaper than calling is_open() and
     // unchecked() in a loop, because the compiler can keep the address in a register.
     template <class Step>
-    [[gnu::always_inline]] void repeat(Step step) const {
+    [[KVILT_ALWAYS_INLINE]] void repeat(Step step) const {
         Body* const body = body_;
         if (body == nullptr) return;
         while (body->open.is_open() && step(body->value)) {
@@ -230,7 +232,7 @@ private:
 };
 
 // A store's owning pointer to its backend. With `leaks_in_child`, a forked child leaks the backend instead of deleting
-// it.
+// it, and so does a process that is exiting and has lost its other threads.
 template <class Backend, bool leaks_in_child = false>
 class BackendOwner {
 public:
@@ -262,13 +264,13 @@ public:
     }
     ~BackendOwner() { reset(); }
 
-    [[gnu::always_inline]] bool is_open() const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool is_open() const noexcept {
         return leaks_in_child ? open_.is_open() : backend_ != nullptr;
     }
 
     // Fails with Errc::closed after close(), after a move, and in a forked child. If the store has transactions, also
     // fails as BackendRef::check(access) does.
-    [[gnu::always_inline]] Result<void> check(Access access = Access::other) const {
+    [[KVILT_ALWAYS_INLINE]] Result<void> check(Access access = Access::other) const {
         if (HasAccessFlag<Backend> ? access_.is_clear() : is_open()) [[likely]]
             return {};
         if constexpr (HasAccessFlag<Backend>)
@@ -288,6 +290,8 @@ public:
     // Closes and deletes the backend. Leases are released first, because releasing one may free a WAL segment, which
     // must not happen after the backend has listed its segments in the manifest.
     Result<void> close() {
+        if constexpr (leaks_in_child)
+            if (os::has_lost_threads()) return reset(), closed_too_late();
         end_lifetime();
         const BackendOwner closing = std::move(*this);
         return closing->close();
@@ -301,11 +305,11 @@ private:
         return Lifetime::make(leaks_in_child || Backend::provides.has(Capability::in_transaction), watched);
     }
 
-    [[gnu::cold, gnu::noinline]] bool admits_exactly(Access access) const {
+    [[KVILT_COLD, KVILT_NOINLINE]] bool admits_exactly(Access access) const {
         return access_.is_of_this_build() && is_open() &&
                RunningTransaction::admits(detail::identity_of(*backend_), access);
     }
-    [[gnu::cold, gnu::noinline]] std::unexpected<Error> refusal(Access access) const {
+    [[KVILT_COLD, KVILT_NOINLINE]] std::unexpected<Error> refusal(Access access) const {
         if (!access_.is_of_this_build()) return opened_by_other_build();
         if (is_open()) return RunningTransaction::bypasses(access);
         return backend_ == nullptr ? store_is_closed() : CreatorProcess::inherited();
@@ -321,10 +325,12 @@ private:
         lifetime_->end();
     }
 
-    [[gnu::noinline]] void reset() noexcept {
+    [[KVILT_NOINLINE]] void reset() noexcept {
         if (backend_ == nullptr) return;
-        if (leaks_in_child && !creator_.is_current()) {
+        if (leaks_in_child && (!creator_.is_current() || os::has_lost_threads())) {
             lifetime_->abandon();
+            access_.close();
+            open_.close();
             detail::leak(std::exchange(backend_, nullptr));
             return;
         }

@@ -51,6 +51,12 @@ KVILT_DECL std::unexpected<Error> opened_by_other_build() {
                    "library, or other _GLIBCXX_DEBUG or _GLIBCXX_USE_CXX11_ABI settings; build both the same way");
 }
 
+KVILT_DECL std::unexpected<Error> closed_too_late() {
+    return failure(Errc::closed, "close store",
+                   "the process is exiting and has ended the store's threads, so the store was left as in a crash: "
+                   "close it before main() returns");
+}
+
 KVILT_DECL std::unexpected<Error> Lifetime::refusal(const Lifetime* lifetime, Access access) {
     if (lifetime != nullptr && !lifetime->access_.is_of_this_build()) return opened_by_other_build();
     return lifetime != nullptr && lifetime->is_open() ? RunningTransaction::bypasses(access) : handle_is_closed();

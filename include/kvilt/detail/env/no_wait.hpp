@@ -12,7 +12,6 @@
 #include <kvilt/detail/core/process/process.hpp>
 
 #include <cerrno>
-#include <sched.h>
 #include <utility>
 
 namespace kvilt::detail {
@@ -43,7 +42,7 @@ private:
     NoWait* outer_;
 };
 
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> would_wait() {
+[[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> would_wait() {
     return std::unexpected(Error{Errc::unavailable, EWOULDBLOCK, "wait"});
 }
 
@@ -52,7 +51,7 @@ private:
 template <class Mutex>
 [[nodiscard]] bool lock_unless_stuck(Mutex& mutex) {
     if (!NoWait::is_active()) return mutex.lock(), true;
-    for (int attempts = 0; attempts < 100; ++attempts, ::sched_yield())
+    for (int attempts = 0; attempts < 100; ++attempts, os::yield())
         if (mutex.try_lock()) return true;
     return false;
 }

@@ -2,27 +2,20 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 #include <cerrno>
 
 namespace kvilt::detail {
 
 constexpr Errc errc_of(int os_code) noexcept {
-    switch (os_code) {
-    case ENOSPC:
-    case EDQUOT:
-        return Errc::full;
-    case ENOENT:
-        return Errc::not_found;
-    case EEXIST:
-        return Errc::exists;
-    default:
-        return Errc::io;
-    }
+    if (os::is_disk_full(os_code)) return Errc::full;
+    return os_code == ENOENT ? Errc::not_found : os_code == EEXIST ? Errc::exists : Errc::io;
 }
 
-// `operation` must be a string literal.
-KVILT_DECL std::unexpected<Error> os_failure(const char* operation, std::string path, int os_code);
+// `operation` must be a string literal. A `suggestion` replaces the usual one for `os_code`.
+KVILT_DECL std::unexpected<Error> os_failure(const char* operation, std::string path, int os_code,
+                                             const char* suggestion = nullptr);
 
 KVILT_DECL std::unexpected<Error> removed_while_open(const char* operation, const std::string& path);
 

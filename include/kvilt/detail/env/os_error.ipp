@@ -10,16 +10,16 @@ constexpr const char* suggestion_for(int os_code) noexcept {
     switch (os_code) {
     case ENOSPC:
         return "free some disk space";
-    case EDQUOT:
-        return "free some space or raise the disk quota";
     case EFBIG:
         return "raise the process's file size limit (ulimit -f)";
     case EMFILE:
         return "raise the process's open file limit (ulimit -n)";
+#ifdef KVILT_LINUX
     case ENFILE:
         return "raise the system's open file limit (fs.file-max)";
     case ENOMEM:
         return "raise vm.max_map_count or the process's memory limit";
+#endif
     case EACCES:
     case EPERM:
         return "give this user access, or open the store read-only";
@@ -30,12 +30,14 @@ constexpr const char* suggestion_for(int os_code) noexcept {
     case EXDEV:
         return "use a path on the same file system";
     default:
-        return "";
+        return os_code == os::over_quota ? "free some space or raise the disk quota" : "";
     }
 }
 
-KVILT_DECL std::unexpected<Error> os_failure(const char* operation, std::string path, int os_code) {
-    if (const char* suggestion = suggestion_for(os_code); *suggestion != '\0') path.append(": ").append(suggestion);
+KVILT_DECL std::unexpected<Error> os_failure(const char* operation, std::string path, int os_code,
+                                             const char* suggestion) {
+    if (suggestion == nullptr) suggestion = suggestion_for(os_code);
+    if (*suggestion != '\0') path.append(": ").append(suggestion);
     return failure(errc_of(os_code), operation, std::move(path), os_code);
 }
 

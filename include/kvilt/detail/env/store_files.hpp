@@ -46,6 +46,11 @@ KVILT_DECL bool is_numbered(Bytes name, Bytes prefix, std::size_t digits) noexce
 // Returns the kind of store file that has this name, or this temporary name.
 KVILT_DECL std::optional<FileKind> kind_of_file(Bytes name) noexcept;
 
+// Returns whether operating systems put an entry of this name at the root of a disk, or into a folder that the user has
+// looked at. A directory with nothing else counts as empty.
+KVILT_DECL bool is_made_by_system(Bytes name) noexcept;
+KVILT_DECL bool counts_as_empty(const std::vector<std::string>& names) noexcept;
+
 // Returns whether `text` is a line that holds one decimal number, or the start of such a line.
 KVILT_DECL bool is_number_line(Bytes text) noexcept;
 

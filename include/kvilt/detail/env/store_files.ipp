@@ -146,6 +146,19 @@ KVILT_DECL std::optional<FileKind> kind_of_file(Bytes name) noexcept {
     return std::nullopt;
 }
 
+KVILT_DECL bool is_made_by_system(Bytes name) noexcept {
+    for (const char* known : {"lost+found", "System Volume Information", "$RECYCLE.BIN", "$Recycle.Bin", "desktop.ini",
+                              "Thumbs.db", ".DS_Store", ".fseventsd", ".Spotlight-V100", ".TemporaryItems", ".Trashes"})
+        if (name == known) return true;
+    return false;
+}
+
+KVILT_DECL bool counts_as_empty(const std::vector<std::string>& names) noexcept {
+    for (const std::string& name : names)
+        if (!is_made_by_system(name)) return false;
+    return true;
+}
+
 KVILT_DECL bool is_number_line(Bytes text) noexcept {
     if (text.ends_with('\n')) text.remove_suffix(1);
     return text.size() <= 20 && (is_numbered(text, "", 0) || signatures::is_zero(text));

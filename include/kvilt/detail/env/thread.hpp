@@ -1,38 +1,20 @@
-// The threads that kvilt starts.
+// Selects the class for the threads that kvilt starts.
 #pragma once
 
-#include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/env/os/target.hpp>
 
-#include <csignal>
-#include <functional>
-#include <optional>
-#include <pthread.h>
+#ifdef KVILT_WINDOWS
+#include <kvilt/detail/env/windows/thread.hpp>
+#else
+#include <kvilt/detail/env/posix/thread.hpp>
+#endif
 
 namespace kvilt::detail {
 
-// Unlike std::thread, reports a failure to start without an exception, which would end a program that was compiled with
-// -fno-exceptions. A thread must be joined or detached exactly once.
-class Thread {
-public:
-    // Blocks all signals on the new thread, so that they are delivered to the program's own threads. Returns nothing if
-    // the thread cannot be created.
-    KVILT_DECL static std::optional<Thread> start(std::function<void()> run);
-    static Thread current() noexcept {
-        Thread thread;
-        thread.handle_ = ::pthread_self();
-        return thread;
-    }
-
-    bool is_current() const noexcept { return ::pthread_equal(handle_, ::pthread_self()) != 0; }
-    void join() const noexcept { ::pthread_join(handle_, nullptr); }
-    void detach() const noexcept { ::pthread_detach(handle_); }
-
-private:
-    pthread_t handle_{};
-};
+#ifdef KVILT_WINDOWS
+using Thread = WindowsThread;
+#else
+using Thread = PosixThread;
+#endif
 
 } // namespace kvilt::detail
-
-#ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/detail/env/thread.ipp>
-#endif

@@ -13,19 +13,19 @@ namespace kvilt::detail {
 struct BackendAccess {
     // The precondition for every call: the store is open, and was not inherited through fork().
     template <class S>
-    [[gnu::always_inline]] static Result<void> check(const S& store) {
+    [[KVILT_ALWAYS_INLINE]] static Result<void> check(const S& store) {
         return store.check_usable();
     }
     // The precondition for reads and writes, which also must not bypass a transaction.
     template <class S>
-    [[gnu::always_inline]] static Result<void> check(const S& store, [[maybe_unused]] Access access) {
+    [[KVILT_ALWAYS_INLINE]] static Result<void> check(const S& store, [[maybe_unused]] Access access) {
         if constexpr (HasAccessFlag<std::remove_cvref_t<decltype(*store.backend_)>>)
             return store.check_usable(access);
         else
             return store.check_usable();
     }
     template <class S>
-    [[gnu::always_inline]] static auto& backend(S& store) {
+    [[KVILT_ALWAYS_INLINE]] static auto& backend(S& store) {
         return *store.backend_;
     }
     template <class S>

@@ -26,6 +26,8 @@ public:
 
     void use_small_pages(File& file, std::size_t end) const noexcept { file.drop_cache(folio_begin(end)); }
 
+    static Result<void> flush_view(std::size_t, std::size_t) noexcept { return {}; }
+
     char* data() const noexcept { return pages_.data(); }
 
     static Result<StoredBytes> stored(File& file, std::size_t end) {

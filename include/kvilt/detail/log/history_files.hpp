@@ -136,7 +136,8 @@ public:
     // false if there is no need, because the feed is off or the store's type always turns it on.
     Result<bool> copy_settings_to(FileSystem& to, const std::string& directory) const {
         if (!settings_.is_copied || !is_on()) return false;
-        KVILT_TRY_ASSIGN(file, to.open(directory + "/" + std::string(timelines_file), OpenMode::create));
+        KVILT_TRY_ASSIGN(file,
+                         to.open(kvilt::detail::join_path(directory, std::string(timelines_file)), OpenMode::create));
         KVILT_TRY(file->write_at(0, encode(false, {})));
         KVILT_TRY(file->sync());
         KVILT_TRY(to.sync_directory(directory));
@@ -222,7 +223,7 @@ private:
     static constexpr std::uint32_t version = 1;
 
     FileSystem& files() const noexcept { return *context_.environment.files; }
-    std::string path_of(const std::string& name) const { return context_.directory + "/" + name; }
+    std::string path_of(const std::string& name) const { return kvilt::detail::join_path(context_.directory, name); }
     std::string path_of(const SealedSegment& one) const { return path_of(history_file_name(one.number, one.end)); }
 
     bool is_foreign(const SealedSegment& one) const {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 
 #include <atomic>
@@ -22,6 +23,7 @@ namespace kvilt::log::detail {
 //   char* data() const
 //   Result<void> append(File&, from, count)          reports that data()[from, from + count) is complete
 //   Result<void> flush(File&)                        writes all appended bytes; may run concurrently with append()
+//   Result<void> flush_view(begin, end) const        makes File::sync() cover the stores to [begin, end); any thread
 //   void will_sync(begin, end) const                 hints that [begin, end) is about to be synced; any thread
 //   void will_append(begin, end) const               hints that [begin, end) is about to be written; any thread
 //   void file_replaced(end)                          a new file now holds [0, end), and no more appends will follow
@@ -33,7 +35,8 @@ namespace kvilt::log::detail {
 // mutable fields except `end`, which only the writer modifies.
 template <ThreadsTag Threads, class Memory>
 struct LogSegment {
-    std::string path{};
+    std::string path{};           // read without a lock for error messages, so it never changes
+    std::string moved_to{};       // see move_to()
     std::unique_ptr<File> file{}; // null if `listed`, to save file descriptors
     std::size_t capacity = 0;
     Memory memory{};
@@ -51,6 +54,7 @@ struct LogSegment {
     bool listed = false;             // recovery found it in the manifest, so it is fully durable
     std::uint32_t rewritten_end = 0; // how far recovery has rewritten it
 
+    const std::string& current_path() const noexcept { return moved_to.empty() ? path : moved_to; }
     Bytes span() const noexcept { return {memory.data(), capacity}; }
 
     // Starts an empty segment by writing its header.
@@ -72,7 +76,7 @@ struct LogSegment {
         constexpr std::size_t room_min = 256; // with less room, the segment would fill up after a few commits
         const std::uint32_t at = end.load(std::memory_order_relaxed);
         if (shared || capacity - at < room_min) return false;
-        if (file == nullptr) file = files.open(path, OpenMode::write).value_or(nullptr);
+        if (file == nullptr) file = files.open(current_path(), OpenMode::write).value_or(nullptr);
         if (file == nullptr || !is_zero_from(span(), *file, at)) return false;
         // Allocate the disk space again, because the file may be sparse if the store was copied.
         if (!file->reserve(capacity)) return false;
@@ -85,16 +89,18 @@ struct LogSegment {
     Result<StoredBytes> stored(FileSystem& files) const {
         const std::uint32_t at = end.load(std::memory_order_acquire);
         if (file != nullptr) return memory.stored(*file, at);
-        KVILT_TRY_ASSIGN(opened, files.open(path, OpenMode::read));
+        KVILT_TRY_ASSIGN(opened, files.open(current_path(), OpenMode::read));
         return memory.stored(*opened, at);
     }
 
     // Drops the error's text, because copying it could fail to allocate.
     void fail(const Error& error) noexcept { written = failure(error.code, error.operation, {}, error.os_code); }
 
-    // The log never calls this again after it has failed.
-    Result<void> sync() {
+    // Makes the frames up to `to` durable, and a sync mark after them. Those before `from` must be durable already. The
+    // log never calls this again after it has failed.
+    Result<void> sync(std::size_t from, std::size_t to) {
         KVILT_TRY(memory.flush(*file));
+        KVILT_TRY(memory.flush_view(from, to + Frame::header_bytes));
         return file->sync();
     }
 
@@ -137,18 +143,36 @@ struct LogSegment {
     }
 
     // Replaces the file with a new one that has the same contents. The caller must sync the directory afterwards.
-    Result<void> rewrite_to_new_file(FileSystem& files, std::uint32_t to) {
-        std::string fresh_path = path + new_file_suffix;
+    // unused_path() returns the path of a log file that does not exist.
+    Result<void> rewrite_to_new_file(FileSystem& files, std::uint32_t to,
+                                     kvilt::detail::FunctionRef<std::string()> unused_path) {
+        std::string fresh_path = current_path() + new_file_suffix;
         KVILT_TRY_ASSIGN(fresh, kvilt::detail::create_temporary(files, fresh_path));
         auto copied = fresh->write_at(0, {memory.data(), to});
         if (copied) copied = fresh->sync();
         if (!copied) remove_if_possible(files, fresh_path); // the disk may be full
         KVILT_TRY(copied);
-        KVILT_TRY(files.rename(fresh_path, path));
+        auto replaced = files.rename(fresh_path, current_path());
+        if (!replaced && replaced.error().os_code == kvilt::detail::os::in_use)
+            replaced = move_to(files, fresh_path, unused_path());
+        KVILT_TRY(replaced);
         file = std::move(fresh);
         memory.file_replaced(to);
         recyclable = false;
         return {};
+    }
+
+    // Windows may refuse to replace an open file, so the copy gets a name of its own. While both files exist, either
+    // holds everything that was durable, and recovery keeps one of them.
+    Result<void> move_to(FileSystem& files, const std::string& fresh_path, std::string new_path) {
+        KVILT_TRY(files.rename(fresh_path, new_path));
+        auto moved = files.sync_directory(std::string(kvilt::detail::directory_of(path)));
+        if (moved) moved = files.remove(current_path());
+        if (moved)
+            moved_to = std::move(new_path);
+        else
+            remove_if_possible(files, new_path);
+        return moved;
     }
 };
 

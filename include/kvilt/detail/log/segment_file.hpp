@@ -4,11 +4,11 @@
 
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/pages.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/log/concept.hpp>
 
 #include <algorithm>
-#include <cerrno>
 #include <cstdio>
 #include <optional>
 #include <string>
@@ -43,7 +43,7 @@ find_unused_files(const LogContext& context, const std::vector<std::string>& nam
 template <class Write>
 Result<void> without_throwing(Write write) noexcept {
     KVILT_TRY_BLOCK { return write(); }
-    KVILT_CATCH(...) { return failure(Errc::full, "write log", {}, ENOMEM); }
+    KVILT_CATCH(...) { return failure(Errc::full, "write log", {}, kvilt::detail::os::no_memory); }
 }
 
 // The suffix of a temporary file that will replace a segment's file.

@@ -23,14 +23,15 @@ KVILT_DECL std::optional<std::uint32_t> segment_file_number(std::string_view nam
 }
 
 KVILT_DECL Result<bool> has_history(FileSystem& files, const std::string& directory) {
-    KVILT_TRY_ASSIGN(origin, kvilt::detail::origin_of(files, directory + "/" + std::string(timelines_file)));
+    KVILT_TRY_ASSIGN(origin,
+                     kvilt::detail::origin_of(files, kvilt::detail::join_path(directory, std::string(timelines_file))));
     return origin == kvilt::detail::Origin::store;
 }
 
 KVILT_DECL Result<bool> has_claimed_history(FileSystem& files, const std::string& directory) {
     KVILT_TRY_ASSIGN(exists, has_history(files, directory));
     if (!exists) return false;
-    const std::string path = directory + "/" + std::string(timelines_file);
+    const std::string path = kvilt::detail::join_path(directory, std::string(timelines_file));
     KVILT_TRY_ASSIGN(head, kvilt::detail::read_head(files, path, FileHeader::bytes));
     const auto header = FileHeader::read(head, "his");
     return !header || header->number != unclaimed_history;
@@ -56,7 +57,7 @@ find_unused_files(const LogContext& context, const std::vector<std::string>& nam
         const auto kind = kvilt::detail::kind_of_file(name);
         const bool is_history = kind == FileKind::timelines || kind == FileKind::archive;
         if (is_history ? !context.keeps_history : kind == FileKind::log && name.ends_with(new_file_suffix))
-            paths.push_back(context.directory + "/" + name);
+            paths.push_back(kvilt::detail::join_path(context.directory, name));
     }
     return paths;
 }

@@ -4,9 +4,10 @@
 
 #include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/log/log_segment.hpp>
 #include <kvilt/detail/log/recovery_analysis.hpp>
-#include <kvilt/env/posix.hpp> // the default environment
+#include <kvilt/env/system.hpp> // the default environment
 #include <kvilt/log/options.hpp>
 
 namespace kvilt::log::detail {
@@ -67,10 +68,10 @@ public:
         for (const std::string& name : names) {
             const auto number = segment_file_number(name);
             if (!number) continue;
-            const std::string path = context_.directory + "/" + name;
+            const std::string path = kvilt::detail::join_path(context_.directory, name);
             const std::size_t before = headerless_.size();
             auto loaded = load_file(path, state, segments, next);
-            if (!loaded && loaded.error().os_code == EISDIR) continue;
+            if (!loaded && loaded.error().os_code == kvilt::detail::os::is_directory) continue;
             KVILT_TRY(std::move(loaded));
             if (headerless_.size() == before ||
                 kvilt::detail::may_hold_records(*context_.environment.files, context_.directory, name))
@@ -113,8 +114,16 @@ public:
         return created;
     }
 
+    // Returns the path for a new log file.
+    std::string unused_path() {
+        for (;;)
+            if (std::string path = named(0)->path; context_.environment.files->exists(path) != true) return path;
+    }
+
     // Deletes the file. If that fails, or a power loss undoes it, the next open finds the file and ignores it.
-    void discard(const Segment& segment) noexcept { remove_if_possible(*context_.environment.files, segment.path); }
+    void discard(const Segment& segment) noexcept {
+        remove_if_possible(*context_.environment.files, segment.current_path());
+    }
 
     // Creates the file for the segment after `last` ahead of time, so that the writer does not have to wait for the
     // device. This may run concurrently with the writer, but not with itself. A failure is ignored, because take() will
@@ -161,7 +170,7 @@ public:
 
     // Deletes the queued files and returns their number. This is a separate step because the kernel takes milliseconds
     // to free their pages. Any thread may call it, preferably a background thread.
-    [[gnu::noinline]] std::size_t remove_freed() {
+    [[KVILT_NOINLINE]] std::size_t remove_freed() {
         kvilt::detail::LeanVector<SegmentPtr> freed;
         {
             const kvilt::detail::MutexLock lock(mutex_);
@@ -244,7 +253,8 @@ private:
     }
 
     // Adds a loaded segment. Two files can have the same segment number if rotate() failed after writing the header and
-    // was then retried. In that case, the file from the failed attempt, which has no frames, is discarded.
+    // was then retried. In that case, the file from the failed attempt, which has no frames, is discarded. A
+    // crash in LogSegment::move_to() leaves two as well.
     void add_newer(SegmentTable<SegmentPtr>& segments, SegmentPtr loaded) {
         if (const Segment* existing = segments.find(loaded->number)) {
             if (!is_newer(*loaded, *existing)) return add_leftover(loaded->path);
@@ -266,7 +276,7 @@ private:
     }
     SegmentPtr named(std::size_t needed, const kvilt::detail::MutexLock<Mutex>&) KVILT_REQUIRES(mutex_) {
         auto segment = std::make_shared<Segment>();
-        segment->path = context_.directory + "/" + segment_file_name(next_file_++);
+        segment->path = kvilt::detail::join_path(context_.directory, segment_file_name(next_file_++));
         segment->capacity = sizes_.capacity(needed);
         return segment;
     }

@@ -16,8 +16,8 @@ namespace kvilt::log::detail {
 template <ThreadsTag Threads, class Memory>
 class SegmentLog {
 public:
-    [[gnu::noinline]] static Result<std::unique_ptr<SegmentLog>> open(const LogContext& context,
-                                                                      const Options& options) {
+    [[KVILT_NOINLINE]] static Result<std::unique_ptr<SegmentLog>> open(const LogContext& context,
+                                                                       const Options& options) {
         KVILT_TRY(options.validate(Memory::policy));
         if (context.environment.files == nullptr)
             return failure(Errc::invalid_option, "open log", "the environment has no file system");
@@ -29,7 +29,7 @@ public:
     SegmentLog(const SegmentLog&) = delete;
     SegmentLog& operator=(const SegmentLog&) = delete;
 
-    [[gnu::noinline]] Result<LogScan> scan(const LogState& state) {
+    [[KVILT_NOINLINE]] Result<LogScan> scan(const LogState& state) {
         KVILT_TRY_ASSIGN(scan, store_.load(state, segments_, next_));
         apply_scan(scan);
         return scan;
@@ -54,7 +54,7 @@ public:
         return {};
     }
 
-    [[gnu::noinline]] Result<std::vector<SealedSegment>> finish_recovery(const LogScan& scan) {
+    [[KVILT_NOINLINE]] Result<std::vector<SealedSegment>> finish_recovery(const LogScan& scan) {
         if (context().read_only) return read_only("settle log");
         apply_scan(scan);
         std::vector<SealedSegment> sealed;
@@ -62,7 +62,7 @@ public:
             const std::uint32_t end = segment->end.load(std::memory_order_relaxed);
             KVILT_TRY(tolerate(scan, *segment, segment->rewrite(end)));
             if (!segment->listed && !scan.recorded && segment->written)
-                KVILT_TRY(tolerate(scan, *segment, segment->sync()));
+                KVILT_TRY(tolerate(scan, *segment, segment->sync(0, end)));
             if (segment->written) segment->synced_end = end;
             sealed.push_back({segment->number, end});
         }
@@ -78,7 +78,7 @@ public:
 
     // Only the highest-numbered segment ever used can be reopened, because recovery expects unlisted segments to be
     // numbered consecutively.
-    [[gnu::noinline]] LogPosition reopen_last() {
+    [[KVILT_NOINLINE]] LogPosition reopen_last() {
         Segment* const last = find(next_ - 1);
         if (last == nullptr || !last->reopen(*context().environment.files)) return {};
         const kvilt::detail::MutexLock lock(mutex_);
@@ -92,20 +92,20 @@ public:
         return store_.too_many(segments_.size(), bytes);
     }
 
-    [[gnu::always_inline]] std::size_t room() const noexcept {
+    [[KVILT_ALWAYS_INLINE]] std::size_t room() const noexcept {
         if (active_ == nullptr) return 0;
         const std::size_t taken = active_->end.load(std::memory_order_relaxed) + overhead;
         return taken < active_->capacity ? active_->capacity - taken : 0;
     }
 
-    [[gnu::always_inline]] char* begin([[maybe_unused]] std::size_t body_bytes) noexcept {
+    [[KVILT_ALWAYS_INLINE]] char* begin([[maybe_unused]] std::size_t body_bytes) noexcept {
         KVILT_ASSERT(body_bytes <= room());
         Segment& segment = *active_;
         const std::size_t at = segment.end.load(std::memory_order_relaxed) + Frame::header_bytes;
         return segment.memory.data() + at;
     }
 
-    [[gnu::always_inline]] Result<LogPosition> commit(FrameKind kind, std::size_t body_bytes) {
+    [[KVILT_ALWAYS_INLINE]] Result<LogPosition> commit(FrameKind kind, std::size_t body_bytes) {
         Segment& segment = *active_;
         const std::uint32_t at = segment.end.load(std::memory_order_relaxed);
         const auto end = static_cast<std::uint32_t>(at + Frame::header_bytes + body_bytes);
@@ -122,7 +122,7 @@ public:
         return position;
     }
 
-    [[gnu::noinline]] Result<void> rotate(std::size_t body_bytes) {
+    [[KVILT_NOINLINE]] Result<void> rotate(std::size_t body_bytes) {
         if (context().read_only) return read_only("rotate log");
         if (body_bytes > body_bytes_max)
             return failure(Errc::invalid_argument, "rotate log", "a batch must not exceed 2 GiB");
@@ -154,7 +154,7 @@ public:
         return {};
     }
 
-    [[gnu::noinline]] void prepare_ahead(bool may_grow) {
+    [[KVILT_NOINLINE]] void prepare_ahead(bool may_grow) {
         std::shared_ptr<Segment> segment;
         LogPosition end{};
         {
@@ -168,7 +168,7 @@ public:
         if (may_grow && nearly_full(end.offset, segment->capacity)) store_.prepare_spare(end.number);
     }
 
-    [[gnu::noinline]] Result<void> end_segment() {
+    [[KVILT_NOINLINE]] Result<void> end_segment() {
         if (active_ == nullptr) return {};
         KVILT_TRY(flush_active());
         close_active();
@@ -177,7 +177,7 @@ public:
 
     // Only one sync runs at a time. The kernel reports a writeback error to only one caller, so a concurrent sync could
     // wrongly succeed. With the mutex, the second thread waits and then finds the segment marked as failed.
-    [[gnu::noinline]] Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
+    [[KVILT_NOINLINE]] Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
         const kvilt::detail::MutexLock syncing(syncing_);
         // Segments that are started after this point do not have to be synced by this call.
         const SegmentNumber last = std::min(to, end().number);
@@ -192,7 +192,7 @@ public:
             Result<void> done = one.written;
             if (done) {
                 one.segment->memory.will_sync(one.begin, one.end);
-                done = without_throwing([&] { return one.segment->sync(); });
+                done = without_throwing([&] { return one.segment->sync(one.begin, one.end); });
             }
             const kvilt::detail::MutexLock lock(mutex_);
             Segment* segment = segments_.find(one.number);
@@ -204,7 +204,7 @@ public:
         }
     }
 
-    [[gnu::noinline]] void mark_synced() {
+    [[KVILT_NOINLINE]] void mark_synced() {
         std::shared_ptr<Segment> last;
         {
             const kvilt::detail::MutexLock lock(mutex_);
@@ -225,12 +225,12 @@ public:
         synced_.store(std::min(synced(), from).packed(), std::memory_order_release);
     }
 
-    [[gnu::noinline]] Result<void> rewrite_to_new_file() {
+    [[KVILT_NOINLINE]] Result<void> rewrite_to_new_file() {
         FileSystem& files = *context().environment.files;
         for (;;) {
             const SegmentRange one = next_unsynced(0);
             if (one.segment == nullptr) return {};
-            KVILT_TRY(one.segment->rewrite_to_new_file(files, one.end));
+            KVILT_TRY(one.segment->rewrite_to_new_file(files, one.end, [this] { return store_.unused_path(); }));
             KVILT_TRY(files.sync_directory(context().directory));
             const kvilt::detail::MutexLock lock(mutex_);
             one.segment->written = {};
@@ -239,7 +239,7 @@ public:
         }
     }
 
-    [[gnu::noinline]] Result<void> seal() {
+    [[KVILT_NOINLINE]] Result<void> seal() {
         KVILT_TRY(sync());
         if (active_ == nullptr || end() == reopened_at_) return {}; // nothing was written, so leave the log untouched
         if (!active_->written) return active_->written;
@@ -302,7 +302,7 @@ public:
         return record;
     }
 
-    [[gnu::noinline]] void free(SegmentNumber number) {
+    [[KVILT_NOINLINE]] void free(SegmentNumber number) {
         std::shared_ptr<Segment> gone;
         {
             const kvilt::detail::MutexLock lock(mutex_);
@@ -316,7 +316,7 @@ public:
         }
         store_.recycle(std::move(gone));
     }
-    [[gnu::noinline]] void limit_spare_bytes(std::size_t bytes) { store_.drop_spares(bytes); }
+    [[KVILT_NOINLINE]] void limit_spare_bytes(std::size_t bytes) { store_.drop_spares(bytes); }
     void remove_freed() { store_.remove_freed(); }
 
     std::size_t memory_bytes() const noexcept { return disk_bytes(); }
@@ -329,7 +329,7 @@ public:
 
     // Verifies each segment's file, and its in-memory copy if that is separate. No segment may be freed during the
     // call.
-    [[gnu::noinline]] Result<std::uint64_t> verify() const {
+    [[KVILT_NOINLINE]] Result<std::uint64_t> verify() const {
         std::uint64_t bytes = 0;
         for (const Segment* segment = find_from(0); segment != nullptr; segment = find_from(segment->number + 1)) {
             KVILT_TRY_ASSIGN(stored, segment->stored(*context().environment.files));
@@ -348,7 +348,8 @@ public:
         return segment == nullptr ? Bytes() : segment->span().substr(0, segment->end.load(std::memory_order_acquire));
     }
 
-    [[gnu::noinline]] Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = ~std::size_t{0}) const {
+    [[KVILT_NOINLINE]] Result<std::uint32_t> verify_frames(LogPosition from,
+                                                           std::size_t until = ~std::size_t{0}) const {
         const Segment* segment = find(from.number);
         if (segment == nullptr) return from.offset;
         const Bytes bytes(segment->span().data(), segment->end.load(std::memory_order_acquire));
@@ -395,7 +396,7 @@ protected: // for WithHistory
         return std::unexpected(std::move(error));
     }
 
-    [[gnu::noinline]] Result<void> write_out(Segment& segment, std::uint32_t from, std::uint32_t to) noexcept {
+    [[KVILT_NOINLINE]] Result<void> write_out(Segment& segment, std::uint32_t from, std::uint32_t to) noexcept {
         auto written = without_throwing([&] { return segment.memory.append(*segment.file, from, to - from); });
         if (!written) return fail(segment, std::move(written).error());
         return {};
@@ -448,7 +449,7 @@ protected: // for WithHistory
 
     // Sets the end of each segment from `scan`, which the caller may have shortened. Segments that are not in `scan`
     // are queued for deletion.
-    [[gnu::noinline]] void apply_scan(const LogScan& scan) {
+    [[KVILT_NOINLINE]] void apply_scan(const LogScan& scan) {
         std::vector<SegmentNumber> cut;
         auto wanted = scan.segments.begin();
         for (const auto& segment : segments_) {

@@ -10,14 +10,14 @@
 
 namespace kvilt::log::detail {
 
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> damaged_frame(const std::string& path, std::size_t offset);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> damaged_frame(const std::string& path, std::size_t offset);
 
 // Verifies the frames that start in [from.offset, until), and returns the end of the last one. `segment` must end at a
 // frame boundary. If the last frame is empty, verification continues with the next one, because a LogCursor would skip
 // the empty frame and read on. The function is flattened because the cleaner verifies every record, and the call
 // overhead would slow down overwrites.
-[[gnu::flatten]] inline Result<std::uint32_t> verify_frames(Bytes segment, std::uint64_t identity, LogPosition from,
-                                                            std::size_t until, const std::string& path) {
+[[KVILT_FLATTEN]] inline Result<std::uint32_t> verify_frames(Bytes segment, std::uint64_t identity, LogPosition from,
+                                                             std::size_t until, const std::string& path) {
     from.offset = std::max<std::uint32_t>(from.offset, FileHeader::bytes);
     for (bool more = true; more && from.offset < segment.size();) {
         const auto frame = frame_at(segment, identity, from);

@@ -18,8 +18,7 @@ KVILT_DECL Result<Bytes> verify_frame_around(Bytes segment, std::uint64_t identi
         // version-chain link, which a writer can change at any time.
         const auto* words = reinterpret_cast<const std::uint64_t*>(segment.data() + at);
         const auto frame = kvilt::detail::frame_with_header(segment.substr(at), identity, {inside.number, at},
-                                                            __atomic_load_n(words, __ATOMIC_RELAXED),
-                                                            __atomic_load_n(words + 1, __ATOMIC_RELAXED));
+                                                            KVILT_LOAD_RELAXED(words[0]), KVILT_LOAD_RELAXED(words[1]));
         if (!frame) continue;
         if (frame->end() <= inside.offset) return damaged_frame(path, frame->end());
         return frame->records;

@@ -24,7 +24,7 @@ public:
     }
 
     // Moves to the next non-null entry and returns it. Returns null at the end.
-    [[gnu::always_inline]] Ref forward() noexcept {
+    [[KVILT_ALWAYS_INLINE]] Ref forward() noexcept {
         while (position_ < after) {
             position_ = position_ == before ? terminator : byte_from(position_ + 1);
             if (position_ == after) break;

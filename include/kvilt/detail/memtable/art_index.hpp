@@ -109,7 +109,7 @@ public:
     }
 
     // Flattened, because otherwise inlining here would depend on the rest of the translation unit.
-    [[gnu::flatten]] LogRecord* find(Bytes key) const noexcept {
+    [[KVILT_FLATTEN]] LogRecord* find(Bytes key) const noexcept {
         Ref at = root_.load(std::memory_order_seq_cst);
         while (at.is_node()) {
             Node& node = *at.node();

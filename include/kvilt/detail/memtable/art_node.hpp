@@ -95,14 +95,14 @@ struct ArtSmall : ArtNode<Threads> {
 
     bool full() const noexcept { return this->used.load(std::memory_order_relaxed) == Capacity; }
 
-    [[gnu::always_inline]] Slot* find(std::uint8_t byte) noexcept {
+    [[KVILT_ALWAYS_INLINE]] Slot* find(std::uint8_t byte) noexcept {
         return find_from<0>(byte, this->used.load(std::memory_order_acquire));
     }
 
     // Searches `bytes`, starting at the index `word`. It uses recursion rather than a loop, for which g++ would
     // generate four extra instructions to merge the exits.
     template <std::size_t word>
-    [[gnu::always_inline]] Slot* find_from(std::uint8_t byte, std::size_t count) noexcept {
+    [[KVILT_ALWAYS_INLINE]] Slot* find_from(std::uint8_t byte, std::size_t count) noexcept {
         constexpr std::uint64_t ones = 0x0101'0101'0101'0101, highs = ones << 7;
         const std::uint64_t differing = bytes[word].load(std::memory_order_relaxed) ^ (ones * byte);
         const std::uint64_t equal = (differing - ones) & ~differing & highs; // only the lowest set bit is reliable
@@ -207,7 +207,7 @@ using Art24 = ArtSmall<Threads, ArtKind::twenty_four, 24>;
 
 // Calls `action` with the node downcast to its concrete type.
 template <ThreadsTag Threads, class Action>
-[[gnu::always_inline]] inline decltype(auto) visit_node(ArtNode<Threads>& node, Action action) {
+[[KVILT_ALWAYS_INLINE]] inline decltype(auto) visit_node(ArtNode<Threads>& node, Action action) {
     switch (node.kind) {
     case ArtKind::four:
         return action(static_cast<Art4<Threads>&>(node));

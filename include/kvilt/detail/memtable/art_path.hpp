@@ -26,7 +26,7 @@ inline std::uint8_t byte_at(Bytes key, std::size_t position) noexcept {
 }
 
 template <ThreadsTag Threads>
-[[gnu::always_inline]] inline ArtRef<Threads> child_of(ArtNode<Threads>& node, std::uint8_t byte) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline ArtRef<Threads> child_of(ArtNode<Threads>& node, std::uint8_t byte) noexcept {
     const auto* const slot = visit_node(node, [byte](auto& known) { return known.find(byte); });
     return slot == nullptr ? ArtRef<Threads>{} : slot->load(std::memory_order_acquire);
 }
@@ -70,8 +70,8 @@ std::uint8_t shared_byte(ArtNode<Threads>& node, std::size_t position) noexcept 
 // there is no mismatch, returns the smaller of the key's length and the node's depth. The node's stored prefix must
 // cover the bytes from `from` onwards.
 template <ThreadsTag Threads>
-[[gnu::always_inline]] inline std::size_t prefix_difference(const ArtNode<Threads>& node, Bytes key,
-                                                            std::size_t from) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline std::size_t prefix_difference(const ArtNode<Threads>& node, Bytes key,
+                                                             std::size_t from) noexcept {
     const std::size_t depth = node.depth;
     if (from == depth) return depth;
     if (key.size() >= std::max(depth, node.prefix_bytes)) {
@@ -101,7 +101,7 @@ class ArtPathCache {
 public:
     // A cached version of the free function first_difference(). Use it when the node's path extends more than
     // `prefix_bytes` beyond `from`.
-    [[gnu::noinline]] std::size_t first_difference(ArtNode<Threads>& node, Bytes key, std::size_t from) noexcept {
+    [[KVILT_NOINLINE]] std::size_t first_difference(ArtNode<Threads>& node, Bytes key, std::size_t from) noexcept {
         const std::size_t depth = node.depth;
         if (depth > bytes_max) [[unlikely]]
             return detail::first_difference(node, key, from);

@@ -135,7 +135,7 @@ public:
         HashWord word{};
     };
 
-    [[gnu::always_inline]] Place find(std::uint64_t hash, Bytes key) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] Place find(std::uint64_t hash, Bytes key) const noexcept {
         Slot* const slots = bucket()->slots();
         for (std::size_t at = HashWord::home_slot(hash, slot_bits());; at = (at + 1) & mask()) {
             const HashWord word = slots[at].load(std::memory_order_acquire);
@@ -160,19 +160,19 @@ public:
     }
 
     // Returns false if the filter proves that the key is absent.
-    [[gnu::always_inline]] bool may_contain(std::uint64_t hash) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool may_contain(std::uint64_t hash) const noexcept {
         if constexpr (!Filtered) return true;
         const std::size_t bit = filter_bit(hash);
         return (filter_word(bit).load(std::memory_order_relaxed) >> bit % 64 & 1) != 0;
     }
 
-    [[gnu::always_inline]] void prefetch(std::uint64_t hash) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] void prefetch(std::uint64_t hash) const noexcept {
         prefetch_line(bucket()->slots() + HashWord::home_slot(hash, slot_bits()));
     }
-    [[gnu::always_inline]] void prefetch_filter(std::uint64_t hash) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] void prefetch_filter(std::uint64_t hash) const noexcept {
         if constexpr (Filtered) prefetch_line(&filter_word(filter_bit(hash)));
     }
-    [[gnu::always_inline]] void prefetch_directory_bits(std::uint64_t hash) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] void prefetch_directory_bits(std::uint64_t hash) const noexcept {
         prefetch_line(bucket()->directory_bits(slot_bits()) + HashWord::home_slot(hash, slot_bits()));
     }
     // Returns the first record that find() would compare against the key.
@@ -186,7 +186,7 @@ public:
     }
 
     // Inserts a word. The key must be absent and the bucket must have room. Only the writer may call this.
-    [[gnu::always_inline]] void add(HashWord word, DirectoryBits directory_bits) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] void add(HashWord word, DirectoryBits directory_bits) const noexcept {
         Bucket& head = *bucket();
         Slot* const slots = head.slots();
         std::size_t at = word.home_slot(slot_bits());
@@ -253,7 +253,7 @@ public:
 private:
     // Equals home_slot() for four times as many slots, but is written so that the two share their first shift.
     std::size_t filter_bit(std::uint64_t hash) const noexcept { return (hash >> 48 << slot_bits()) >> 14; }
-    [[gnu::always_inline]] typename Bucket::FilterWord& filter_word(std::size_t bit) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] typename Bucket::FilterWord& filter_word(std::size_t bit) const noexcept {
         return bucket()->filter(slot_bits())[bit / 64];
     }
 

@@ -14,6 +14,7 @@
 #include <array>
 #include <limits>
 #include <span>
+#include <utility>
 
 namespace kvilt::memtable::detail {
 
@@ -72,7 +73,7 @@ public:
     ~HashIndex() { delete directory_.load(std::memory_order_relaxed); }
 
     // Starts to load the slot and the filter word for `key`, and returns the hash to pass to put(). Writer only.
-    [[gnu::always_inline]] std::uint64_t prepare_put(Bytes key) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] std::uint64_t prepare_put(Bytes key) const noexcept {
         const std::uint64_t hash = hash_of(key);
         const BucketRef bucket = bucket_of(hash);
         bucket.prefetch(hash);
@@ -213,7 +214,7 @@ protected:
 
     // Both branches compute the same function. In the first, the compiler knows the range of lengths, so it inlines
     // only the few instructions that XXH3 needs for them.
-    [[gnu::always_inline]] std::uint64_t hash_of(Bytes key) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] std::uint64_t hash_of(Bytes key) const noexcept {
         return key.size() > 8 && key.size() <= 16 ? hash_of_short(key) : checksum64(key, seed_);
     }
 
@@ -257,8 +258,8 @@ private:
         return std::max(budget / 128, 3 * Bucket::bytes_for(slot_bits_split_for(budget)));
     }
 
-    [[gnu::flatten]] std::uint64_t hash_of_short(Bytes key) const noexcept {
-        if (key.size() <= 8 || key.size() > 16) __builtin_unreachable();
+    [[KVILT_FLATTEN]] std::uint64_t hash_of_short(Bytes key) const noexcept {
+        if (key.size() <= 8 || key.size() > 16) std::unreachable();
         return checksum64(key, seed_);
     }
 
@@ -270,7 +271,7 @@ private:
         return place.word.record();
     }
 
-    [[gnu::always_inline]] BucketRef bucket_of(std::uint64_t hash) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] BucketRef bucket_of(std::uint64_t hash) const noexcept {
         const Directory& directory = *directory_.load(std::memory_order_seq_cst);
         return directory.entries[directory.index(hash)].load(std::memory_order_acquire);
     }
@@ -294,7 +295,7 @@ private:
 
     // Makes room in the full bucket for `hash` by purging deleted slots, doubling it or splitting it. Returns the new
     // bucket for `hash`.
-    [[gnu::noinline]] BucketRef make_room(BucketRef full, std::uint64_t hash) {
+    [[KVILT_NOINLINE]] BucketRef make_room(BucketRef full, std::uint64_t hash) {
         // A cache pays for a larger index with misses, so it purges more often before it grows.
         const bool crowded = full.bucket()->live >= full.slot_count() / 8 * (CountsUses ? 5 : 4);
         if (!crowded) return rebuild(full, hash, full.slot_bits());
@@ -343,7 +344,7 @@ private:
         }
         const BucketRef low = make_bucket(depth + 1, full.slot_bits());
         const BucketRef high = make_bucket(depth + 1, full.slot_bits());
-        full.for_each([&](HashWord word, std::size_t at) __attribute__((always_inline)) {
+        full.for_each([&](HashWord word, std::size_t at) KVILT_INLINE_LAMBDA {
             const DirectoryBits directory_bits = full.directory_bits_at(at);
             (in_upper_half(word, directory_bits, depth) ? high : low).add(word, directory_bits);
         });

@@ -1,7 +1,7 @@
 // The seed of all in-memory hash tables.
 #pragma once
 
-#include <kvilt/detail/env/posix_random.hpp>
+#include <kvilt/detail/env/system_random.hpp>
 
 #include <cstdint>
 
@@ -10,7 +10,7 @@ namespace kvilt::memtable::detail {
 // A random seed that is drawn once per process. Without knowing it, an attacker cannot choose keys that collide.
 // Nothing on disk depends on the seed. The tests overwrite it at startup to make their runs reproducible.
 inline std::uint64_t& process_seed() {
-    static std::uint64_t seed = kvilt::detail::PosixRandom().next();
+    static std::uint64_t seed = kvilt::detail::SystemRandom().next();
     return seed;
 }
 

@@ -106,7 +106,7 @@ private:
             return slots_[0];
     }
 
-    [[gnu::noinline]] void record(Slot& slot, std::size_t call, std::uint64_t begin_ns) noexcept {
+    [[KVILT_NOINLINE]] void record(Slot& slot, std::size_t call, std::uint64_t begin_ns) noexcept {
         const std::uint64_t end_ns = steady_ns();
         const std::uint64_t wait_ns = slot.waits_since_ns.exchange(0, std::memory_order_relaxed);
         // The call was not sampled, but had to wait. It is counted now, so the next sample must not count it again.

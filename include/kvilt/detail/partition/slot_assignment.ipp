@@ -17,7 +17,7 @@ KVILT_DECL std::vector<std::size_t> apportion(const std::vector<double>& capacit
     std::vector<std::size_t> shares; // starts with an estimate
     std::size_t dealt = 0;
     for (const double capacity : capacities) {
-        shares.push_back(static_cast<std::size_t>(__builtin_llround(static_cast<double>(total) * capacity / sum)));
+        shares.push_back(static_cast<std::size_t>(KVILT_MATH(llround)(static_cast<double>(total) * capacity / sum)));
         dealt += shares.back();
     }
     for (;;) {
@@ -77,7 +77,7 @@ KVILT_DECL std::vector<NodeId> assign_by_borders(const NodeList& nodes, std::siz
     for (const NodeSpec& node : nodes) {
         before += node.capacity;
         const auto end = static_cast<std::size_t>(
-            __builtin_llround(kvilt::detail::divide(static_cast<double>(total) * before, sum)));
+            KVILT_MATH(llround)(kvilt::detail::divide(static_cast<double>(total) * before, sum)));
         owners.resize(std::max(end, owners.size()), NodeId{number});
         ++number;
     }

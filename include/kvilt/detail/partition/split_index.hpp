@@ -57,12 +57,7 @@ private:
         const std::uint64_t* begin = heads_.data();
         for (std::size_t count = heads_.size(); count > 0;) {
             const std::size_t half = (count + 1) / 2;
-            const bool is_below = begin[half - 1] < head;
-#if defined(__clang__)
-            begin = __builtin_unpredictable(is_below) ? begin + half : begin;
-#else
-            begin += half & (std::size_t{0} - static_cast<std::size_t>(is_below));
-#endif
+            begin = kvilt::detail::advance_if(begin[half - 1] < head, begin, half);
             count -= half;
         }
         return static_cast<std::size_t>(begin - heads_.data());

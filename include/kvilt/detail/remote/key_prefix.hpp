@@ -17,9 +17,9 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/remote/options.hpp>
 
-#include <cerrno>
 #include <iterator>
 #include <optional>
 #include <set>
@@ -64,7 +64,7 @@ struct KeyPrefix {
     static bool is_nested_record(Bytes key) noexcept { return key != layout_key && key.ends_with(layout_key); }
 
     // The error for a listing that has found such a record with the value `plain_layout`.
-    [[gnu::cold]] std::unexpected<Error> overlap_error(Bytes record) const {
+    [[KVILT_COLD]] std::unexpected<Error> overlap_error(Bytes record) const {
         record.remove_suffix(layout_key.size());
         return failure(Errc::incompatible, "scan",
                        "the range contains the store with the prefix \"" + bytes + std::string(record) +
@@ -151,7 +151,7 @@ private:
     // A user whose permissions rule out a check can still open the store.
     template <class T>
     static Result<T> unless_denied(Result<T> result, T assumed) {
-        if (!result && result.error().os_code == EACCES) return assumed;
+        if (!result && result.error().os_code == kvilt::detail::os::access_denied) return assumed;
         return result;
     }
 
@@ -176,7 +176,7 @@ private:
                     others.insert(prefix + std::string(key.substr(0, key.size() - layout_key.size())));
                 return Visit::more;
             });
-            if (!listed && listed.error().os_code != EACCES) return listed;
+            if (!listed && listed.error().os_code != kvilt::detail::os::access_denied) return listed;
         }
         for (const std::string& other : others) {
             move_(KeyPrefix{other});
@@ -206,7 +206,7 @@ private:
             if (written && !*written) continue; // another client recorded it first
             // Continue even if the layout could not be recorded because the user lacks write permission or the server
             // is full. The store must still be readable in those cases.
-            if (written || written.error().os_code == EACCES || written.error() == Errc::full)
+            if (written || written.error().os_code == kvilt::detail::os::access_denied || written.error() == Errc::full)
                 return std::string(*detected);
             if (written.error() != Errc::unknown) return std::unexpected(written.error());
             KVILT_TRY_ASSIGN(meanwhile, read(layout_key));

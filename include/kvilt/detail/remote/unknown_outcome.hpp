@@ -7,8 +7,8 @@
 
 namespace kvilt::remote {
 
-[[gnu::cold]] inline std::unexpected<Error> unknown_outcome(const char* operation, const std::string& why,
-                                                            int os_code = 0) {
+[[KVILT_COLD]] inline std::unexpected<Error> unknown_outcome(const char* operation, const std::string& why,
+                                                             int os_code = 0) {
     return failure(Errc::unknown, operation,
                    why + ". The write may have been applied, or may still be even after a read has missed it, so "
                          "retry only a conditional write that cannot succeed twice",

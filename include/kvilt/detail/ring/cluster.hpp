@@ -98,7 +98,7 @@ public:
     }
 
     template <class Options = PutOptions>
-    [[gnu::always_inline]] WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options) {
+    [[KVILT_ALWAYS_INLINE]] WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options) {
         if (value) return put(key, *value, kvilt::detail::as_ring_options<PutOptions>(options), front());
         return erase(key, kvilt::detail::as_ring_options<EraseOptions>(options), front());
     }
@@ -287,7 +287,7 @@ public:
     }
     // Every write of a client enters here. Errc::invalid_argument: its context was not read from its key.
     template <class See = IgnoredCell> // called with the written cell
-    [[gnu::always_inline]] Result<WriteSummary> write(WriteRequest&& request, NodeId via, See see = {}) {
+    [[KVILT_ALWAYS_INLINE]] Result<WriteSummary> write(WriteRequest&& request, NodeId via, See see = {}) {
         if (!request.context.empty()) {
             if constexpr (!has_contexts<C>) return unchecked_context();
             KVILT_TRY_ASSIGN(context, unbind_context(request.key, request.context));
@@ -618,14 +618,14 @@ private:
 
     // Called by writes that produce a long vector clock. Only one call in 1,024 runs a purge, because the clock may be
     // impossible to shorten.
-    [[gnu::noinline]] bool prune() {
+    [[KVILT_NOINLINE]] bool prune() {
         if (prunings_.fetch_add(1) % 1'024 != 0) return false;
         const std::unique_lock lock(operator_mutex_, std::try_to_lock);
         if (!lock) return false; // the lock's holder may be waiting for this thread to leave a node
         std::uint64_t bytes = 0;
         return scheduler_->repairer().purge(bytes).has_value();
     }
-    [[gnu::noinline]] bool must_prune_at(Bytes key) const {
+    [[KVILT_NOINLINE]] bool must_prune_at(Bytes key) const {
         bool must_prune = false;
         (void)read(key, ConsistencyLevel::one, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
             must_prune = cell && has_long_stamp<C>(*cell);
@@ -646,7 +646,7 @@ private:
     // Like coordinate(), but if the quorum fails because replicas are still receiving the shard or being repaired,
     // waits and retries.
     template <class Act>
-    [[gnu::always_inline]] std::invoke_result_t<Act&, Coordinator&> retry_through(NodeId via, Act&& act) const {
+    [[KVILT_ALWAYS_INLINE]] std::invoke_result_t<Act&, Coordinator&> retry_through(NodeId via, Act&& act) const {
         [[maybe_unused]] bool has_waited = false;
         for (typename Gate::Attempts attempts(nodes_.gate());;) {
             auto result = coordinate(via, act);
@@ -698,7 +698,7 @@ private:
         };
     }
 
-    [[gnu::noinline]] void note_write_level(ConsistencyLevel level) {
+    [[KVILT_NOINLINE]] void note_write_level(ConsistencyLevel level) {
         const auto plan = Ring::Replication::write_plan(level, options_.replication);
         if (plan && plan->needed < standard_plan().needed && !has_weak_writes_.load()) has_weak_writes_.store(true);
     }
@@ -713,16 +713,17 @@ private:
     Options options_;
     Environment environment_;
     mutable TtlState<typename P::Threads> ttl_state_{};
-    [[no_unique_address]] std::conditional_t<Ring::has_leader, std::optional<LeaderLeases<typename P::Threads>>, Unused>
-        leases_{};
-    [[no_unique_address]] std::conditional_t<Ring::has_commits, WriterGate<typename P::Threads>, Unused> writer_gate_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<Ring::has_leader, std::optional<LeaderLeases<typename P::Threads>>,
+                                                   Unused> leases_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<Ring::has_commits, WriterGate<typename P::Threads>, Unused>
+        writer_gate_{};
     RingNodes<Ring> nodes_;
     // Shared by all coordinators. They also share a wall clock, so none rejects another's timestamps as being in the
     // future.
     std::unique_ptr<typename Ring::StampClock> stamp_clock_{};
     mutable std::optional<Coordinator> front_{};
     mutable NodeOpener<Ring> opening_; // holds the lock of the store's directory
-    [[no_unique_address]] typename P::Threads::Mutex operator_mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename P::Threads::Mutex operator_mutex_{};
     typename P::Threads::template Atomic<std::uint32_t> prunings_{0};
     typename P::Threads::template Atomic<std::uint64_t> copy_counter_{0};
     typename P::Threads::template Atomic<bool> has_weak_writes_{false}; // unsynced, and below the standard level

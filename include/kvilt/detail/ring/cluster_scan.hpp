@@ -295,7 +295,7 @@ private:
     KeySpace rows_;
     std::optional<ShardId> only_;
     std::uint32_t page_bytes_;
-    [[no_unique_address]] ReadPoint at_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] ReadPoint at_{};
     DeadlineStamp stamp_{};
     bool reverse_ = false;
     bool keeps_siblings_ = false;

@@ -27,7 +27,7 @@ class InFlightCalls {
         struct Slot {};
         Slot& enter(const typename Threads::template Atomic<ReclaimEpoch>&) noexcept { return slot; }
         static void leave(Slot&) noexcept {}
-        [[no_unique_address]] Slot slot{};
+        [[KVILT_NO_UNIQUE_ADDRESS]] Slot slot{};
     };
     using Pins = std::conditional_t<Threads::many, kvilt::detail::ShortPins<Threads>, NoPins>;
 
@@ -71,7 +71,7 @@ private:
 
     typename Threads::template Atomic<bool> closed_{true};
     const typename Threads::template Atomic<ReclaimEpoch> entered_{1};
-    [[no_unique_address]] Pins pins_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] Pins pins_{};
 };
 
 } // namespace kvilt::cluster

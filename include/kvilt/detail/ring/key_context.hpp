@@ -39,7 +39,7 @@ std::string context_of([[maybe_unused]] Bytes key, const Cell& cell) {
         return C::context(cell);
 }
 
-[[gnu::cold]] inline std::unexpected<Error> unchecked_context() {
+[[KVILT_COLD]] inline std::unexpected<Error> unchecked_context() {
     return failure(
         Errc::invalid_argument, "write",
         "this ring does not check contexts: omit the context, or use conflict::Version or conflict::VectorClock");

@@ -83,8 +83,8 @@ class LoadMeter {
 public:
     // `operation` is the request's operation number. A request may consume several numbers, so they are hashed before
     // sampling.
-    [[gnu::always_inline]] void count(std::uint64_t operation, ShardId shard, Bytes key,
-                                      std::size_t value_bytes) noexcept {
+    [[KVILT_ALWAYS_INLINE]] void count(std::uint64_t operation, ShardId shard, Bytes key,
+                                       std::size_t value_bytes) noexcept {
         if (measures_.load(std::memory_order_relaxed) &&
             operation * 0x9e37'79b9'7f4a'7c15 < ~std::uint64_t{0} / counted_one_in) [[unlikely]]
             add(shard, key, value_bytes);
@@ -117,7 +117,7 @@ private:
     static constexpr std::size_t kept_keys = 1'024;
     static constexpr std::size_t kept_bytes_max = 64; // per key: a prefix is an equally good split point
 
-    [[gnu::noinline]] void add(ShardId shard, Bytes key, std::size_t value_bytes) noexcept {
+    [[KVILT_NOINLINE]] void add(ShardId shard, Bytes key, std::size_t value_bytes) noexcept {
         const std::unique_lock lock(mutex_, std::try_to_lock);
         if (!lock) return;
         KVILT_TRY_BLOCK { add_locked(shard, key, value_bytes); }
@@ -138,7 +138,7 @@ private:
     }
 
     typename Threads::template Atomic<bool> measures_{false};
-    [[no_unique_address]] typename Threads::Mutex mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex_{};
     std::vector<ShardLoad> shards_{};
     FrequentKeys keys_{};
     std::vector<std::string> recent_keys_{};

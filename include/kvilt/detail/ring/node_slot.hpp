@@ -84,14 +84,14 @@ public:
     // Null unless the ring isolates its disks.
     IsolatedNode* isolated() const noexcept { return Threads::many ? isolated_ : nullptr; }
 
-    [[gnu::always_inline]] Liveness liveness() const noexcept {
+    [[KVILT_ALWAYS_INLINE]] Liveness liveness() const noexcept {
         if (!is_running()) return Liveness::dead;
         if (may_be_failing_.load(std::memory_order_relaxed) && is_failing()) [[unlikely]]
             return Liveness::suspect;
         return isolated() != nullptr && isolated()->is_suspect() ? Liveness::suspect : Liveness::alive;
     }
     // Returns whether the node is running but cannot write. If so, liveness() asks again until it has recovered.
-    [[gnu::noinline]] bool is_failing() const noexcept {
+    [[KVILT_NOINLINE]] bool is_failing() const noexcept {
         const CallGuard guard(in_flight_);
         const bool failing = guard && !can_write();
         if (may_be_failing_.load() != failing) may_be_failing_.store(failing);
@@ -163,7 +163,7 @@ private:
     std::atomic<std::uint64_t> unsynced_{0}; // still_running, or the result of crashed_run()
     IsolatedNode* isolated_ = nullptr;
     const Clock& clock_;
-    [[no_unique_address]] mutable typename Threads::Mutex record_mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename Threads::Mutex record_mutex_{};
     mutable NodeRecord record_{};
     mutable std::uint64_t counted_misses_ = 0;
 };
@@ -253,7 +253,7 @@ private:
     bool can_write() const noexcept override { return member_->can_write(); }
 
     // Returns false if the request has had no effect, and must be queued.
-    [[gnu::always_inline]] bool receive_without_waiting(const Message& request, ReplySink& sink) {
+    [[KVILT_ALWAYS_INLINE]] bool receive_without_waiting(const Message& request, ReplySink& sink) {
         const CallGuard guard(this->in_flight());
         if (!guard) {
             refuse_when_down(request, sink);
@@ -267,9 +267,9 @@ private:
     }
 
     std::unique_ptr<Member<Ring>> member_{};
-    [[no_unique_address]] std::conditional_t<Ring::has_commits, ReplicaPins<engine::EngineOf<typename Ring::P>>, NoPins>
-        pins_{};
-    [[no_unique_address]] std::conditional_t<isolates_disks<Ring>, std::optional<IsolatedNode>, NoIsolation>
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<Ring::has_commits, ReplicaPins<engine::EngineOf<typename Ring::P>>,
+                                                   NoPins> pins_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<isolates_disks<Ring>, std::optional<IsolatedNode>, NoIsolation>
         isolation_{};
 };
 

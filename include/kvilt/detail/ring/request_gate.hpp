@@ -154,8 +154,8 @@ public:
 
     class [[nodiscard]] Pass {
     public:
-        [[gnu::always_inline]] explicit Pass(RequestGate& gate) noexcept : entered_(gate.exclusive_use_.enter()) {}
-        [[gnu::always_inline]] ~Pass() {}
+        [[KVILT_ALWAYS_INLINE]] explicit Pass(RequestGate& gate) noexcept : entered_(gate.exclusive_use_.enter()) {}
+        [[KVILT_ALWAYS_INLINE]] ~Pass() {}
         void end() noexcept {}
 
     private:

@@ -48,7 +48,7 @@ private:
         std::array<Count, 4> repaired{};
     };
 
-    [[gnu::noinline]] void record(StoreCall call, std::uint64_t begin_ns, const Error* error) const noexcept {
+    [[KVILT_NOINLINE]] void record(StoreCall call, std::uint64_t begin_ns, const Error* error) const noexcept {
         counts_->calls[static_cast<std::size_t>(call)].record(engine::steady_ns() - begin_ns);
         if (error != nullptr) counts_->errors[static_cast<std::uint8_t>(error->code)].fetch_add(1);
     }

@@ -132,7 +132,7 @@ public:
 
     // Runs the operation behind a client's call. The caller must hold a gate pass.
     template <class Op>
-    [[gnu::always_inline]] const Result<void>& run(Op& operation, [[maybe_unused]] ClientRequest::Kind kind) const {
+    [[KVILT_ALWAYS_INLINE]] const Result<void>& run(Op& operation, [[maybe_unused]] ClientRequest::Kind kind) const {
         if constexpr (isolates_disks<Ring>)
             if (isolation_ != nullptr) {
                 ClientRequest request(operation, kind, isolation_->timers);
@@ -250,10 +250,10 @@ private:
     const Clock& clock_;
     kvilt::detail::InProcessNetwork network_;
     std::vector<std::unique_ptr<SlotBase>> slots_{};
-    [[no_unique_address]] mutable Gate gate_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable Gate gate_{};
     ElectionLocks<typename Ring::Threads> election_locks_{};
     // Declared last, because the supervisor uses the slots and the network.
-    [[no_unique_address]] std::conditional_t<isolates_disks<Ring>, std::unique_ptr<Isolation>, NoIsolation>
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<isolates_disks<Ring>, std::unique_ptr<Isolation>, NoIsolation>
         isolation_{};
     mutable RingMonitor<typename Ring::Threads> monitor_{};
 };

@@ -66,7 +66,7 @@ public:
 private:
     typename Threads::template Atomic<bool> in_use_{false};
     std::atomic<Deadline> earliest_{0}; // the deadlines of a ring that was just opened are unknown
-    [[no_unique_address]] typename Threads::Mutex manifest_mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex manifest_mutex_{};
 };
 
 } // namespace kvilt::cluster

@@ -1,10 +1,10 @@
 // Reads a file from a damaged store, tolerating bad sectors.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/env/file_system.hpp>
 
 #include <algorithm>
-#include <cerrno>
 #include <memory>
 #include <string>
 
@@ -18,7 +18,8 @@ public:
     static Result<DamagedFile> open(FileSystem& files, const std::string& path) {
         DamagedFile opened;
         auto file = files.open(path, OpenMode::read);
-        if (!file && (file.error() == Errc::not_found || file.error().os_code == EIO)) return opened;
+        if (!file && (file.error() == Errc::not_found || file.error().os_code == detail::os::device_error))
+            return opened;
         if (!file) return std::unexpected(std::move(file).error());
         opened.file_ = std::move(*file);
         KVILT_TRY_ASSIGN(bytes, opened.file_->size());
@@ -36,7 +37,7 @@ public:
         for (std::size_t at = 0, piece = 0; at < bytes.size(); at += piece) {
             piece = std::min<std::size_t>(sector_bytes - (offset + at) % sector_bytes, bytes.size() - at);
             auto got = file_->read_at(offset + at, bytes.data() + at, piece);
-            if (!got && got.error().os_code != EIO) return std::unexpected(std::move(got).error());
+            if (!got && got.error().os_code != detail::os::device_error) return std::unexpected(std::move(got).error());
             if (!got) std::fill_n(bytes.data() + at, piece, '\0');
         }
         return bytes;

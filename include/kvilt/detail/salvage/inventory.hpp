@@ -40,7 +40,9 @@ private:
 
     KVILT_DECL Result<void> list();
 
-    std::string manifest_path(std::uint32_t number) const { return directory + "/" + engine::manifest_name(number); }
+    std::string manifest_path(std::uint32_t number) const {
+        return detail::join_path(directory, engine::manifest_name(number));
+    }
 
     // Recovers the store's identity, which every checksum depends on, by a vote among the file headers and footers that
     // contain it. A header that fails its own checksum still gets a small vote, because the damage is probably in

@@ -53,7 +53,7 @@ KVILT_DECL Result<void> Inventory::list() {
     const auto names = files_->list(directory);
     if (!names) return names.error() == Errc::not_found ? Result<void>() : std::unexpected(names.error());
     for (const std::string& name : *names) {
-        const std::string path = directory + "/" + name;
+        const std::string path = kvilt::detail::join_path(directory, name);
         const Bytes stem =
             Bytes(name).substr(0, name.ends_with(table_file::new_table_suffix) ? name.rfind('.') : name.npos);
         if (const auto table = table::number_of(stem)) tables.emplace(*table, path);

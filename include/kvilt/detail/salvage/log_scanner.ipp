@@ -58,7 +58,7 @@ KVILT_DECL Result<void> LogScanner::load_headerless(const std::string& path) {
     if (bytes.find_first_not_of('\0', FileHeader::bytes) == bytes.npos) return {};
     std::set<SegmentNumber> likely = expected();
     likely.insert({state().unlisted_from, coding::load<SegmentNumber>(bytes.data() + 12),
-                   *log::detail::segment_file_number(Bytes(path).substr(path.rfind('/') + 1))});
+                   *log::detail::segment_file_number(detail::file_name_of(path))});
     for (const auto& [number, known] : segments_) likely.insert({number - 1, number + 1});
     for (const SegmentNumber number : state().freed) likely.insert({number, number + 1});
     for (SegmentNumber back = 1; back <= std::min(state().unlisted_from, 8U); ++back)

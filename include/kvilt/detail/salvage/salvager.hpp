@@ -7,7 +7,7 @@
 #include <kvilt/detail/salvage/shard_reader.hpp>
 #include <kvilt/detail/salvage/shard_writer.hpp>
 #include <kvilt/detail/shards/shard_opener.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 #include <kvilt/salvage/options.hpp>
 
 #include <deque>

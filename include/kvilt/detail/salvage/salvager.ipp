@@ -56,7 +56,7 @@ KVILT_DECL Result<SalvageReport> Salvager::run(const std::string& given_from, co
 }
 
 KVILT_DECL Result<std::vector<Inventory>> Salvager::inspect(const std::string& from, const std::string& to) {
-    if (is_within(to, from))
+    if (detail::lies_within(*files_, to, from))
         return failure(Errc::invalid_argument, "salvage",
                        to + " is inside the damaged store: choose another directory");
     KVILT_TRY_ASSIGN(lock, files_->lock(from, LockMode::shared));
@@ -110,7 +110,8 @@ KVILT_DECL Result<void> Salvager::found_ttl(const std::string& directory) {
 KVILT_DECL Result<void> Salvager::copy_shard(const Inventory& original, const std::string& to) {
     const std::size_t shard = writers_.size();
     if (sharded())
-        KVILT_TRY(engine::prepare_checkpoint(options_.environment, to, {*files_, to.substr(0, to.rfind('/'))}));
+        KVILT_TRY(
+            engine::prepare_checkpoint(options_.environment, to, {*files_, std::string(detail::directory_of(to))}));
     ShardWriter& writer = writers_.emplace_back(options_.environment, to, tables_);
     ShardReader reader(*files_, original, layout_.decompressor, !tables_);
     KVILT_TRY(reader.run([&](const Record& record) {
@@ -155,7 +156,8 @@ KVILT_DECL Result<void> Salvager::write_catalogue(const std::string& from, const
     if (report_.losses.empty() && !catalogue_.was_lost()) return {};
     if (!found_catalogue_shard_) locate_lost_catalogue();
     for (std::size_t shard = 0; shard < originals.size(); ++shard) {
-        KVILT_TRY_ASSIGN(copy, read_file(*files_, originals[shard].directory + detail::CataloguePlace::file_name));
+        KVILT_TRY_ASSIGN(
+            copy, read_file(*files_, detail::join_path(originals[shard].directory, detail::CataloguePlace::file_name)));
         if (copy.empty()) continue;
         layout_.catalogue_shard = shard;
         KVILT_TRY(catalogue_.restore(copy, shard, sharded(), report_));

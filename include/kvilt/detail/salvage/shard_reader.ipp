@@ -93,7 +93,8 @@ KVILT_DECL std::vector<TableScanner::Table> ShardReader::live_tables() const {
     if (inventory_.lists_all_files)
         for (const TableFile& file : inventory_.manifest.tables)
             if (!inventory_.tables.contains(file.number))
-                live.push_back({inventory_.directory + "/" + table_file::table_name(file.number), file.number, file});
+                live.push_back(
+                    {detail::join_path(inventory_.directory, table_file::table_name(file.number)), file.number, file});
     return live;
 }
 

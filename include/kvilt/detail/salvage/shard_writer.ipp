@@ -63,7 +63,7 @@ KVILT_DECL Result<void> ShardWriter::finish_segment() {
     const SegmentNumber number = manifest_.log.unlisted_from++;
     FileHeader{.version = log::detail::segment_format_version, .number = number, .identity = context_.identity}.write(
         segment_.data(), "log");
-    const std::string path = context_.directory + "/" + log::detail::segment_file_name(number);
+    const std::string path = detail::join_path(context_.directory, log::detail::segment_file_name(number));
     KVILT_TRY_ASSIGN(file, context_.environment.files->open(path, OpenMode::create));
     KVILT_TRY(file->write_at(0, segment_));
     KVILT_TRY(file->sync());

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/log/recovery_analysis.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 #include <kvilt/detail/secondary/directory_copy.hpp>
@@ -48,7 +49,7 @@ inline CapturedFile capture(Bytes contents) {
 
 KVILT_DECL Result<std::string> DirectoryCopy::read_file(const std::string& name, std::size_t offset,
                                                         std::size_t end) const {
-    auto file = files_->open(path_ + "/" + name, OpenMode::read);
+    auto file = files_->open(kvilt::detail::join_path(path_, name), OpenMode::read);
     if (!file && file.error() == Errc::not_found) return std::string();
     if (!file) return std::unexpected(std::move(file).error());
     KVILT_TRY_ASSIGN(size, (*file)->size());
@@ -112,7 +113,7 @@ KVILT_DECL Result<void> DirectoryCopy::open_tables() {
     for (const TableFile& table : state_.tables) {
         if (tables_.contains(table.number)) continue;
         // The writer removes the suffix after the manifest edit, so this order cannot miss the file.
-        const std::string path = path_ + "/" + table_file::table_name(table.number);
+        const std::string path = kvilt::detail::join_path(path_, table_file::table_name(table.number));
         auto file = files_->open(path, OpenMode::read);
         for (const char* suffix : {table_file::new_table_suffix, ""})
             if (!file && file.error() == Errc::not_found) file = files_->open(path + suffix, OpenMode::read);
@@ -129,8 +130,8 @@ Result<void> DirectoryCopy::visit_log_files(Visit visit) const {
     KVILT_TRY_ASSIGN(names, files_->list(path_));
     for (const std::string& name : names) {
         if (!log::detail::segment_file_number(name)) continue;
-        auto file = files_->open(path_ + "/" + name, OpenMode::read);
-        if (!file && (file.error() == Errc::not_found || file.error().os_code == EISDIR)) continue;
+        auto file = files_->open(kvilt::detail::join_path(path_, name), OpenMode::read);
+        if (!file && (file.error() == Errc::not_found || file.error().os_code == detail::os::is_directory)) continue;
         if (!file) return std::unexpected(std::move(file).error());
         KVILT_TRY_ASSIGN(header, read_log_header(**file));
         if (!header || state_.log.counts(header->number)) KVILT_TRY(visit(name, **file, header));
@@ -233,7 +234,7 @@ KVILT_DECL Result<void> DirectoryCopy::copy_if_damaged(Segment& segment) const {
     if (segment.header && (state_.log.find_sealed(segment.header->number) != nullptr ||
                            std::any_of(segments_.begin(), segments_.end(), follows)))
         return {};
-    auto file = files_->open(path_ + "/" + segment.name, OpenMode::read);
+    auto file = files_->open(kvilt::detail::join_path(path_, segment.name), OpenMode::read);
     if (!file && file.error() == Errc::not_found) return {};
     if (!file) return std::unexpected(std::move(file).error());
     KVILT_TRY_ASSIGN(damaged, segment.header ? has_gap(**file, segment) : true);
@@ -250,7 +251,9 @@ KVILT_DECL Result<void> DirectoryCopy::copy_if_damaged(Segment& segment) const {
 }
 
 KVILT_DECL Result<void> DirectoryCopy::finish(std::map<std::string, CapturedFile>& to) {
-    const auto add = [&](const std::string& name, CapturedFile file) { to[path_ + "/" + name] = std::move(file); };
+    const auto add = [&](const std::string& name, CapturedFile file) {
+        to[kvilt::detail::join_path(path_, name)] = std::move(file);
+    };
     add("CURRENT", capture(current_));
     add(engine::manifest_name(engine::parse_current(current_).value_or(0)), capture(manifest_));
     for (auto& [number, file] : tables_) add(table_file::table_name(number), {.table = std::move(file)});

@@ -1,10 +1,10 @@
 // Definitions for frozen_files.hpp.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/secondary/frozen_files.hpp>
 
 #include <algorithm>
-#include <cerrno>
 
 namespace kvilt::secondary {
 
@@ -130,13 +130,12 @@ KVILT_DECL Result<FrozenFiles::Progress> FrozenFiles::catch_up(kvilt::detail::Fu
 }
 
 KVILT_DECL bool FrozenFiles::is_frozen(const std::string& path) const {
-    const std::size_t slash = path.rfind('/');
-    const auto holds_it = [&](const DirectoryCopy& one) { return one.path() == Bytes(path).substr(0, slash); };
+    const auto holds_it = [&](const DirectoryCopy& one) { return one.path() == kvilt::detail::directory_of(path); };
     if (std::none_of(shared_->directories.begin(), shared_->directories.end(), holds_it)) return false;
     // KVILT-LOADING is never copied, so that a bulk load in the writer does not make a refresh fail.
     for (const char* start :
          {"CURRENT", "KVILT-LOADING", "CLOCK", "HISTORY", "history-", "log-", "manifest-", "table-"})
-        if (Bytes(path).substr(slash + 1).starts_with(start)) return true;
+        if (kvilt::detail::file_name_of(path).starts_with(start)) return true;
     return false;
 }
 
@@ -144,7 +143,7 @@ KVILT_DECL Result<std::unique_ptr<File>> FrozenFiles::open(const std::string& pa
     if (mode != OpenMode::read) return refuse(path);
     if (!is_frozen(path)) return shared_->live.open(path, mode);
     const auto found = shared_->files.find(path);
-    if (found == shared_->files.end()) return failure(Errc::not_found, "open", path, ENOENT);
+    if (found == shared_->files.end()) return failure(Errc::not_found, "open", path, detail::os::not_found);
     return std::unique_ptr<File>(new FrozenFile(found->second, path));
 }
 
@@ -154,16 +153,16 @@ KVILT_DECL Result<bool> FrozenFiles::exists(const std::string& path) const {
 }
 
 KVILT_DECL Result<std::vector<std::string>> FrozenFiles::list(const std::string& directory) const {
-    if (!is_frozen(directory + "/CURRENT")) return shared_->live.list(directory);
+    if (!is_frozen(kvilt::detail::join_path(directory, "CURRENT"))) return shared_->live.list(directory);
     std::vector<std::string> names;
     for (const auto& [path, file] : shared_->files)
-        if (path.starts_with(directory) && path.rfind('/') == directory.size())
-            names.push_back(path.substr(directory.size() + 1));
+        if (kvilt::detail::directory_of(path) == directory) names.emplace_back(kvilt::detail::file_name_of(path));
     return names;
 }
 
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> FrozenFiles::lock(const std::string& directory, LockMode mode) {
-    if (mode != LockMode::shared || !is_frozen(directory + "/CURRENT")) return refuse(directory);
+    if (mode != LockMode::shared || !is_frozen(kvilt::detail::join_path(directory, "CURRENT")))
+        return refuse(directory);
     return std::make_unique<DirectoryLock>();
 }
 

@@ -168,7 +168,7 @@ private:
     }
 
     const std::vector<std::unique_ptr<Engine>>& shards_;
-    [[no_unique_address]] kvilt::detail::CheckedMutex<Mutex> mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] kvilt::detail::CheckedMutex<Mutex> mutex_{};
 };
 
 } // namespace kvilt::cluster

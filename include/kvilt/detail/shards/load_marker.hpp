@@ -14,7 +14,7 @@ namespace kvilt::cluster {
 class LoadMarker {
 public:
     LoadMarker(FileSystem& files, const std::string& directory)
-        : files_(files), directory_(directory), path_(directory + "/KVILT-LOADING") {}
+        : files_(files), directory_(directory), path_(kvilt::detail::join_path(directory, "KVILT-LOADING")) {}
 
     Result<void> create() const {
         KVILT_TRY(kvilt::detail::recreate(files_, path_));

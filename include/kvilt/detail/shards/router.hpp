@@ -5,6 +5,7 @@
 
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/engine/engine.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/shards/batch_writer.hpp>
 #include <kvilt/detail/shards/concatenated_scan.hpp>
 #include <kvilt/detail/shards/merged_scan.hpp>
@@ -88,7 +89,7 @@ public:
     // ---- writing: see Engine
 
     template <class Condition, class Options = PutOptions, std::same_as<kvilt::detail::Fence>... Fences>
-    [[gnu::always_inline]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
+    [[KVILT_ALWAYS_INLINE]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
           const Fences&... fences) {
         if constexpr (TtlOptions<Options>) KVILT_TRY(enable_expiry_for(options));
@@ -414,7 +415,7 @@ private:
 
     // No failed shard accepts writes until all of their logs have been rewritten, because any of them may hold a part
     // of a failed batch (see invariant 4 of BatchWriter). The caller holds resuming_.
-    [[gnu::cold]] Result<void> rewrite_failed_logs()
+    [[KVILT_COLD]] Result<void> rewrite_failed_logs()
         requires P::durable
     {
         const std::vector<std::size_t> failed = failed_shards();
@@ -446,7 +447,7 @@ private:
                 if (!shard->state().health.failed_for_space()) KVILT_TRY(shard->state().health.check_no_failure());
                 KVILT_TRY(engine::prepare_to_resume(shard->state()));
             }
-            poison_all({Errc::full, ENOSPC, "write"});
+            poison_all({Errc::full, kvilt::detail::os::no_space, "write"});
             return rewrite_failed_logs();
         }
         return {};
@@ -502,9 +503,10 @@ private:
         return parts;
     }
 
-    [[no_unique_address]] StoreDirectory disk_;
+    [[KVILT_NO_UNIQUE_ADDRESS]] StoreDirectory disk_;
     Map map_;
-    [[no_unique_address]] kvilt::detail::ExclusiveUse<typename P::Threads> exclusive_use_{}; // shared by all shards
+    [[KVILT_NO_UNIQUE_ADDRESS]] kvilt::detail::ExclusiveUse<typename P::Threads>
+        exclusive_use_{}; // shared by all shards
     std::vector<std::unique_ptr<Engine>> shards_;
     BatchWriter<P> batches_{shards_};
     typename P::Threads::Mutex resuming_{}; // acquired before any lock of a shard

@@ -16,7 +16,7 @@
 namespace kvilt::cluster {
 
 inline std::string shard_directory(const std::string& directory, std::size_t shard) {
-    return directory + "/shard-" + std::to_string(shard);
+    return kvilt::detail::join_path(directory, "shard-" + std::to_string(shard));
 }
 
 // The store's top-level directory holds the lock, and a manifest that records the file formats and the partition

@@ -27,7 +27,7 @@ public:
 
     std::size_t count() const noexcept { return parts_.empty() ? first_shards_ : parts_.size(); }
     // Returns the prefix of this shard's stored keys.
-    [[gnu::always_inline]] ShardId number(ShardId shard) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] ShardId number(ShardId shard) const noexcept {
         return shard < first_shards_ ? shard : parts_[shard].number;
     }
     // Among the keys with the prefix number(shard), the shard covers those in [from, to). An empty bound means

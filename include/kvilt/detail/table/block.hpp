@@ -56,7 +56,7 @@ public:
     }
 
     // Equals first_record(restart).key, but decodes less.
-    [[gnu::always_inline]] Bytes first_key(std::size_t restart) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] Bytes first_key(std::size_t restart) const noexcept {
         const char* const at = data_ + offset(restart);
         if (GroupReader::starts_at(at, entries_end())) return restart_point::first_key_of_group(at, entries_end());
         Record record;
@@ -71,7 +71,7 @@ public:
     }
 
     // Calls GroupReader::find() for the group at a restart point.
-    [[gnu::noinline]] bool find_in_group(std::size_t restart, Bytes key, Sequence at, Record& found) const noexcept {
+    [[KVILT_NOINLINE]] bool find_in_group(std::size_t restart, Bytes key, Sequence at, Record& found) const noexcept {
         prefetch_lines(data_ + offset(restart), group_lines);
         return group(restart).find(key, at, found);
     }
@@ -201,8 +201,8 @@ inline const char* BlockView::check_body() const noexcept {
 
 // Validates the group at `at`, including the order of its last entry and the next restart point. Sets `first` to its
 // first entry, which the caller validates, and `end` to the end of its padding.
-[[gnu::noinline]] inline const char* BlockView::check_group(const char* at, Record& first,
-                                                            const char*& end) const noexcept {
+[[KVILT_NOINLINE]] inline const char* BlockView::check_group(const char* at, Record& first,
+                                                             const char*& end) const noexcept {
     constexpr const char* malformed = "an entry is malformed";
     constexpr const char* unordered = "entries are out of order";
     if (!restart_point::read_first_of_group(at, entries_end(), first)) return malformed;

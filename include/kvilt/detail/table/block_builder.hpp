@@ -31,7 +31,7 @@ public:
 
     // A record and its size as a whole entry, so that fits() and add() need to compute the size only once.
     struct SizedRecord {
-        [[gnu::always_inline]] SizedRecord(const Record& sized) noexcept : record(sized), bytes(entry::bytes(sized)) {}
+        [[KVILT_ALWAYS_INLINE]] SizedRecord(const Record& sized) noexcept : record(sized), bytes(entry::bytes(sized)) {}
         const Record& record;
         std::size_t bytes;
     };
@@ -45,7 +45,7 @@ public:
     // Returns the offset of the record's restart point in the body. `is_newest` is false if the file already has a
     // version of this key. Such a record never starts a group. Otherwise the locator, which may offer the address of
     // any key with the same fingerprint, could lead a lookup to an old version.
-    [[gnu::always_inline]] std::size_t add(SizedRecord sized, bool is_newest = true) {
+    [[KVILT_ALWAYS_INLINE]] std::size_t add(SizedRecord sized, bool is_newest = true) {
         const Record& record = sized.record;
         const std::size_t size = sized.bytes;
         if (group_entries_ != 0 && try_append_to_group(record, size)) return restarts_.back().at;
@@ -133,7 +133,7 @@ private:
 };
 
 // The body grows by less than fits() allows for, because an entry in a group needs no head and no offset.
-[[gnu::noinline]] inline bool BlockBuilder::try_append_to_group(const Record& record, std::size_t whole_bytes) {
+[[KVILT_NOINLINE]] inline bool BlockBuilder::try_append_to_group(const Record& record, std::size_t whole_bytes) {
     const bool in_table = is_row_key(record.key) && record.key.starts_with(table_marker);
     if (is_group_full(in_table) || record.key.size() > GroupReader::key_bytes_max) return false;
     const std::size_t shared = common_prefix(key_last(), record.key);

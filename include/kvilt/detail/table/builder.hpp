@@ -158,7 +158,7 @@ private:
           block_(block_bytes, key_bytes_per_entry(kind)) {}
 
     // `order` is the result of comparing the record's key with the previous key.
-    [[gnu::always_inline]] Result<void> check(const Record& record, int order) const {
+    [[KVILT_ALWAYS_INLINE]] Result<void> check(const Record& record, int order) const {
         const Cell& cell = record.cell;
         if (record.key.size() > key_bytes_max + key_prefix_bytes_max || cell.value.size() > value_bytes_max ||
             cell.stamp.size() > stamp_bytes_max || record.sequence > sequence_max)

@@ -187,7 +187,7 @@ private:
     bool direct_io_;
     table_file::DirectWriter direct_writer_{};
     table_file::WriteBehind write_behind_;
-    [[no_unique_address]] typename Threads::Mutex mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex_{};
     std::vector<Piece> pieces_{};
     bool one_value_ = false; // set by refuse_two_values()
     Sequence ahead_ = ahead_long;

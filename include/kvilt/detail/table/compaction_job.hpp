@@ -42,9 +42,9 @@ public:
 
     using Snapshots = typename TableDirectory::Retention::Snapshots;
 
-    [[gnu::noinline]] CompactionJob(TableDirectory& directory, const Version<Reader>& version,
-                                    const CompactionPlan& plan, std::uint64_t file_bytes_max,
-                                    const Snapshots& snapshots, const RangeTombstonesPtr& erased = nullptr)
+    [[KVILT_NOINLINE]] CompactionJob(TableDirectory& directory, const Version<Reader>& version,
+                                     const CompactionPlan& plan, std::uint64_t file_bytes_max,
+                                     const Snapshots& snapshots, const RangeTombstonesPtr& erased = nullptr)
         : directory_(&directory), level_(plan.level), run_(plan.run ? *plan.run : directory.allocate_number()),
           file_bytes_max_(file_bytes_max),
           writer_(directory, level_, run_, file_bytes_max, snapshots, {version, level_, plan.inputs}, erased) {
@@ -56,7 +56,7 @@ public:
     // Processes about `bytes_budget` bytes of records, and syncs each file that it completes. Returns true once the
     // outputs are complete and durable. After an error the job must be destroyed, which deletes any outputs that
     // take_finished() has not returned.
-    [[gnu::noinline]] Result<bool> step(std::size_t bytes_budget) {
+    [[KVILT_NOINLINE]] Result<bool> step(std::size_t bytes_budget) {
         if (failed_)
             return failure(Errc::closed, "compact SSTables", "this compaction job has already failed: plan a new one");
         if (done_) return true;
@@ -68,7 +68,7 @@ public:
 
     // If the last step ended a subcompaction, may return an edit that replaces the inputs finished so far by their
     // outputs, which are durable. Otherwise the edit is empty. The caller must apply the edit or destroy the job.
-    [[gnu::noinline]] Result<TableEdit> take_finished() {
+    [[KVILT_NOINLINE]] Result<TableEdit> take_finished() {
         TableEdit finished;
         if (!std::exchange(at_boundary_, false) || !has_room_to_finish()) return finished;
         KVILT_ASSERT(taken_count_ < finished_count_ && finished_count_ < subcompactions_.size());
@@ -254,7 +254,7 @@ private:
     }
 
     // Closes the subcompaction's inputs so that they can be deleted, and resumes the merge at `next_key` without them.
-    [[gnu::noinline]] Result<void> end_subcompaction(const std::string& next_key) {
+    [[KVILT_NOINLINE]] Result<void> end_subcompaction(const std::string& next_key) {
         KVILT_TRY(writer_.finish_file());
         ++finished_count_;
         merge_ = Merge({});

@@ -153,7 +153,7 @@ public:
 
     // Hard-links the file into another directory, falling back to a synced copy.
     Result<void> link(std::uint64_t number, const std::string& to_directory) const {
-        const std::string to = to_directory + "/" + table_file::table_name(number);
+        const std::string to = kvilt::detail::join_path(to_directory, table_file::table_name(number));
         std::string from = path(number);
         KVILT_TRY_ASSIGN(named, files().exists(from));
         if (!named) from += table_file::new_table_suffix;
@@ -179,7 +179,9 @@ public:
         return files().open(path(number) + table_file::new_table_suffix, OpenMode::read);
     }
 
-    std::string path(std::uint64_t number) const { return context_.directory + "/" + table_file::table_name(number); }
+    std::string path(std::uint64_t number) const {
+        return kvilt::detail::join_path(context_.directory, table_file::table_name(number));
+    }
     FileSystem& files() const noexcept { return *context_.environment.files; }
     const std::shared_ptr<Cache>& cache() const noexcept { return cache_; }
 

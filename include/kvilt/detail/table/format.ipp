@@ -13,7 +13,7 @@ KVILT_DECL std::string table_name(std::uint64_t number) {
 }
 
 KVILT_DECL std::string table_path(const TableContext& context, std::uint64_t number) {
-    return context.directory + "/" + table_name(number);
+    return kvilt::detail::join_path(context.directory, table_name(number));
 }
 
 KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) noexcept {

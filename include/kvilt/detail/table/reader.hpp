@@ -221,7 +221,7 @@ private:
         return file_.bytes;
     }
 
-    [[gnu::noinline]] Result<void> load_now() const {
+    [[KVILT_NOINLINE]] Result<void> load_now() const {
         if (Threads::many && kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
         const std::lock_guard lock(loading_);
         if (loaded_.load(std::memory_order_relaxed)) return {};
@@ -237,7 +237,7 @@ private:
         return {};
     }
 
-    [[gnu::noinline]] bool request_from_device(Bytes key, std::uint64_t hash) const noexcept {
+    [[KVILT_NOINLINE]] bool request_from_device(Bytes key, std::uint64_t hash) const noexcept {
         if constexpr (Filter::locates) {
             if (filter_resident() && !skips_filter())
                 return filter_->find(hash, [&](std::uint64_t address) {
@@ -252,13 +252,13 @@ private:
     }
 
     // Whether filter_ may be used. The file must be loaded.
-    [[gnu::always_inline]] bool filter_resident() const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool filter_resident() const noexcept {
         if constexpr (can_page_filter)
             if (metadata_.paged()) return false;
         return filter_.has_value();
     }
 
-    [[gnu::noinline]] Result<bool> find_paged(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
+    [[KVILT_NOINLINE]] Result<bool> find_paged(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
         requires can_page_filter
     {
         if (metadata_.can_promote(parts_, blocks_)) {
@@ -302,7 +302,7 @@ private:
         return Filter::locates && blocks_.is_cold() && hit_score_.load(std::memory_order_relaxed) >= hit_score_to_skip;
     }
 
-    [[gnu::noinline]] Result<bool> find_cold(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
+    [[KVILT_NOINLINE]] Result<bool> find_cold(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
         requires Filter::locates
     {
         Result<bool> hit = skips_filter() ? find_by_index(key, at, found) : find_located(key, hash, at, found);
@@ -339,10 +339,11 @@ private:
     mutable Blocks blocks_;                               // after open(), only load_now() modifies these three fields
     mutable FileParts parts_;                             // open() sets path and footer
     mutable std::optional<typename Filter::View> filter_; // empty if the file has no filter of this kind
-    [[no_unique_address]] mutable Metadata metadata_; // may set filter_ later; destroyed before blocks_ and its cache
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable Metadata
+        metadata_; // may set filter_ later; destroyed before blocks_ and its cache
     mutable typename Threads::template Atomic<bool> loaded_{false};
     mutable typename Threads::template Atomic<int> hit_score_{0}; // only a hint, so updates may be lost
-    [[no_unique_address]] mutable typename Threads::Mutex loading_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename Threads::Mutex loading_{};
     std::atomic<bool> obsolete_{false};
 };
 

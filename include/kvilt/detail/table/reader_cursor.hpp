@@ -84,7 +84,7 @@ public:
         if (start()) open_last_entry(blocks());
     }
 
-    [[gnu::always_inline]] void next() {
+    [[KVILT_ALWAYS_INLINE]] void next() {
         if (in_group_) [[unlikely]] {
             if (group_.is_at_last()) return leave_group_forwards();
             return group_.next();
@@ -134,25 +134,25 @@ private:
         return std::max(least, 4 * (block.entries_end() - block.entry_at(0)) / static_cast<int>(block.count()));
     }
     static constexpr std::size_t no_position = ~std::size_t{0};
-    [[gnu::always_inline]] void prefetch_ahead(std::ptrdiff_t distance,
-                                               std::size_t lines = entry_lines) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] void prefetch_ahead(std::ptrdiff_t distance,
+                                                std::size_t lines = entry_lines) const noexcept {
         const auto there =
             reinterpret_cast<std::uintptr_t>(record().cell.value.data()) + static_cast<std::uintptr_t>(distance);
         prefetch_lines(there, lines); // may point past the end of the file
     }
 
     // Prefetches twice as much if the block's groups are long. A variable number of lines would be mispredicted.
-    [[gnu::always_inline]] void prefetch_group(std::ptrdiff_t distance) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] void prefetch_group(std::ptrdiff_t distance) const noexcept {
         constexpr std::ptrdiff_t group_bytes = group_lines * cache_line_bytes;
         prefetch_ahead(distance, group_lines);
         if (prefetch_distance_ > 4 * group_bytes) prefetch_ahead(distance + group_bytes, group_lines);
     }
 
-    [[gnu::noinline]] void open_next_block(std::size_t number) {
+    [[KVILT_NOINLINE]] void open_next_block(std::size_t number) {
         read_ahead(number, blocks() - number, true);
         open_first_entry(number);
     }
-    [[gnu::noinline]] void open_previous_block() {
+    [[KVILT_NOINLINE]] void open_previous_block() {
         read_ahead(number_, number_, false);
         open_last_entry(number_);
     }
@@ -189,7 +189,7 @@ private:
         return false;
     }
 
-    [[gnu::always_inline]] Result<BlockView> read_block(std::size_t number) {
+    [[KVILT_ALWAYS_INLINE]] Result<BlockView> read_block(std::size_t number) {
         if constexpr (checked_once)
             if (use_ == reads::CacheUse::bypass && reader_->blocks_.reads_in_place())
                 return reader_->blocks_.copy(reader_->parts_, number, copy_);
@@ -232,7 +232,7 @@ private:
             group_.move_to_last();
     }
     void position_at(std::size_t at) { position_at(at, block_.entry_at(block_.offset(at))); }
-    [[gnu::always_inline]] void position_at(std::size_t at, const char* entry) {
+    [[KVILT_ALWAYS_INLINE]] void position_at(std::size_t at, const char* entry) {
         at_ = at;
         if (peeked_at_ == at) {
             record_ = peeked_;
@@ -246,22 +246,22 @@ private:
     }
 
     // Moves to the first entry of the group at at_, or fails if there is no group.
-    [[gnu::noinline]] void open_group() {
+    [[KVILT_NOINLINE]] void open_group() {
         valid_ = in_group_ = false; // decode() may throw
         if (!group_.decode(block_.group(at_))) return report_changed_entry();
         valid_ = in_group_ = true;
     }
-    [[gnu::cold, gnu::noinline]] void report_changed_entry() {
+    [[KVILT_COLD, KVILT_NOINLINE]] void report_changed_entry() {
         status_ = reader_->parts_.corruption(reader_->parts_.index.handle(number_).offset,
                                              "an entry changed after its block was verified");
     }
-    [[gnu::noinline]] void leave_group_forwards() {
+    [[KVILT_NOINLINE]] void leave_group_forwards() {
         prefetch_group(prefetch_distance_);
         in_group_ = false;
         if (at_ + 1 == block_.count()) return open_next_block(number_ + 1);
         is_group(++at_) ? open_group() : position_at(at_);
     }
-    [[gnu::noinline]] void leave_group_backwards() {
+    [[KVILT_NOINLINE]] void leave_group_backwards() {
         prefetch_group(-prefetch_distance_);
         in_group_ = false;
         if (at_ == 0) return open_previous_block();
@@ -272,7 +272,7 @@ private:
 
     // Moves to the first entry >= `key` in the group at the restart point `at`, or fails. Returns false instead if
     // there is no group or all its keys are smaller; the caller must then position the cursor.
-    [[gnu::noinline]] bool seek_in_group(std::size_t at, Bytes key) {
+    [[KVILT_NOINLINE]] bool seek_in_group(std::size_t at, Bytes key) {
         if (!is_group(at)) return false;
         at_ = at;
         for (open_group(); valid_ && group_.record().key < key; group_.next()) {
@@ -284,7 +284,7 @@ private:
         return true;
     }
 
-    [[gnu::always_inline]] const char* read_entry(const char* at, Record& record) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] const char* read_entry(const char* at, Record& record) const noexcept {
         return table_file::entry::read(at, block_.entries_end(), record);
     }
 

@@ -42,7 +42,7 @@ public:
         cursor_->seek_first();
         enter_next_file_at_end();
     }
-    [[gnu::always_inline]] void next() {
+    [[KVILT_ALWAYS_INLINE]] void next() {
         cursor_->next();
         enter_next_file_at_end();
     }
@@ -93,21 +93,21 @@ private:
         return true;
     }
 
-    [[gnu::always_inline]] void enter_next_file_at_end() {
+    [[KVILT_ALWAYS_INLINE]] void enter_next_file_at_end() {
         if (!cursor_->valid()) [[unlikely]]
             open_next_file();
     }
-    [[gnu::always_inline]] void enter_previous_file_at_start() {
+    [[KVILT_ALWAYS_INLINE]] void enter_previous_file_at_start() {
         if (!cursor_->valid()) [[unlikely]]
             open_previous_file();
     }
-    [[gnu::noinline]] void open_next_file() {
+    [[KVILT_NOINLINE]] void open_next_file() {
         while (!cursor_->valid() && cursor_->status() && file_index_ + 1 < files_.size()) {
             open(file_index_ + 1);
             cursor_->seek_first();
         }
     }
-    [[gnu::noinline]] void open_previous_file() {
+    [[KVILT_NOINLINE]] void open_previous_file() {
         while (!cursor_->valid() && cursor_->status() && file_index_ != 0) {
             open(file_index_ - 1);
             cursor_->seek_last();

@@ -49,7 +49,7 @@ public:
     }
 
 private:
-    [[gnu::noinline]] bool look_up(Bytes key) const {
+    [[KVILT_NOINLINE]] bool look_up(Bytes key) const {
         typename Reader::Found found;
         return searched_->find_below(run_, key, found).value_or(true);
     }
@@ -111,7 +111,7 @@ public:
     }
 
     // Completes the current file, if any, and syncs it as SyncFiles specifies. The caller syncs the directory.
-    [[gnu::noinline]] Result<void> finish_file() {
+    [[KVILT_NOINLINE]] Result<void> finish_file() {
         if (!builder_) return {};
         finished_.reserve(finished_.size() + 1); // reserve first, so that bad_alloc cannot leak a finished file
         const bool syncs = sync_files_ == SyncFiles::when_finished;

@@ -86,8 +86,8 @@ public:
     // Tells whether a durable record outside the SSTables hides this one from every reader. May be empty.
     using Superseded = std::function<bool(const Record&)>;
 
-    [[gnu::noinline]] static Result<std::unique_ptr<Tables>> open(const TableContext& context, const Options& options,
-                                                                  std::vector<TableFile> live) {
+    [[KVILT_NOINLINE]] static Result<std::unique_ptr<Tables>> open(const TableContext& context, const Options& options,
+                                                                   std::vector<TableFile> live) {
         KVILT_TRY(check_options(options));
         std::unique_ptr<Tables> tables(new Tables(context, options));
         KVILT_TRY(tables->directory_.find_leftovers(live));
@@ -108,7 +108,7 @@ public:
     Tables& operator=(const Tables&) = delete;
     ~Tables() { delete current_; }
 
-    [[gnu::noinline]] Result<void> check_leftovers(Sequence known) const { return directory_.check_leftovers(known); }
+    [[KVILT_NOINLINE]] Result<void> check_leftovers(Sequence known) const { return directory_.check_leftovers(known); }
     void remove_leftovers() { directory_.remove_leftovers(); }
 
     const Version* current() const noexcept { return current_; }
@@ -129,7 +129,7 @@ public:
         std::vector<std::uint64_t> newly_listed; // files that the edit adds to the manifest for the first time
         std::uint64_t flushed_bytes = 0;         // the size of the newly listed files in level 0
     };
-    [[gnu::noinline]] Prepared prepare(const TableEdit& edit) {
+    [[KVILT_NOINLINE]] Prepared prepare(const TableEdit& edit) {
         Prepared prepared{.version = nullptr, .removed_files = {}, .unchecked = unchecked_, .newly_listed = {}};
         Files files = current_->open_files();
         for (const std::uint64_t number : edit.removed) move_file(number, files, prepared.removed_files);
@@ -152,7 +152,7 @@ public:
         prepared.version = std::make_unique<const Version>(std::move(files), limits_);
         return prepared;
     }
-    [[gnu::noinline]] const Version* install(Prepared prepared) noexcept {
+    [[KVILT_NOINLINE]] const Version* install(Prepared prepared) noexcept {
         for (const auto& file : prepared.removed_files) {
             file.reader->mark_obsolete();
             if (file.run != current_->bounds(current_->runs() - 1).run) unsampled_bytes_ += file.reader->file().bytes;
@@ -200,8 +200,8 @@ public:
 
     // Picks the next compaction, or returns null if none is needed. Unless `everything` requests a full compaction, the
     // priorities are the run and level limits, expired records, and finally range tombstones.
-    [[gnu::noinline]] std::unique_ptr<Job> plan(const Version& version, const Snapshots& snapshots, bool everything,
-                                                const RangeTombstonesPtr& erased = nullptr) {
+    [[KVILT_NOINLINE]] std::unique_ptr<Job> plan(const Version& version, const Snapshots& snapshots, bool everything,
+                                                 const RangeTombstonesPtr& erased = nullptr) {
         const CompactionPicker picker = version.picker(limits_);
         if (everything && fully_compacted(version, snapshots, erased)) return nullptr;
         auto plan = everything ? picker.pick_everything() : picker.pick();
@@ -216,8 +216,8 @@ public:
         return job;
     }
 
-    [[gnu::noinline]] std::unique_ptr<Job> plan_small_files(const Version& version, const Snapshots& snapshots,
-                                                            const RangeTombstonesPtr& erased = nullptr) {
+    [[KVILT_NOINLINE]] std::unique_ptr<Job> plan_small_files(const Version& version, const Snapshots& snapshots,
+                                                             const RangeTombstonesPtr& erased = nullptr) {
         const auto plan = version.picker(limits_).pick_small_files(file_bytes_max_ / 4);
         if (!plan) return nullptr;
         last_full_compaction_ = {};
@@ -226,7 +226,7 @@ public:
 
     // Scores the current Version; see CompactionPicker::space_score(). Sampling costs many device reads if the runs
     // are not in memory, so it is repeated only if the goal may be exceeded and the last estimate may be far off.
-    [[gnu::noinline]] double space_score(bool idle) {
+    [[KVILT_NOINLINE]] double space_score(bool idle) {
         const CompactionPicker picker = current_->picker(limits_);
         if (unsampled_bytes_ > garbage_bytes_max_ / 4 && picker.space_score(garbage_bytes_max_, idle) > 1) {
             garbage_bytes_max_ = estimate_garbage_bytes(*current_);
@@ -234,8 +234,8 @@ public:
         }
         return picker.space_score(garbage_bytes_max_, idle);
     }
-    [[gnu::noinline]] std::unique_ptr<Job> plan_for_space(const Version& version, const Snapshots& snapshots,
-                                                          const RangeTombstonesPtr& erased = nullptr) {
+    [[KVILT_NOINLINE]] std::unique_ptr<Job> plan_for_space(const Version& version, const Snapshots& snapshots,
+                                                           const RangeTombstonesPtr& erased = nullptr) {
         if (version.runs() < 2) return nullptr;
         last_full_compaction_ = {};
         return std::make_unique<Job>(directory_, version, version.picker(limits_).pick_into_oldest_run(),
@@ -243,7 +243,7 @@ public:
     }
 
     // Whether overwritten records take more than `bytes`. Samples as rarely as space_score() does.
-    [[gnu::noinline]] bool garbage_exceeds(std::uint64_t bytes) {
+    [[KVILT_NOINLINE]] bool garbage_exceeds(std::uint64_t bytes) {
         if (current_->runs() < 2 || garbage_bytes_max_ <= bytes) return false;
         std::uint64_t upper_bytes = 0;
         for (std::size_t at = 0; at < current_->bounds(current_->runs() - 1).begin; ++at)
@@ -255,8 +255,8 @@ public:
         }
         return garbage_bytes_max_ > bytes;
     }
-    [[gnu::cold]] std::unique_ptr<Job> plan_partial_merge(const Version& version, const Snapshots& snapshots,
-                                                          std::uint64_t bytes_max, const RangeTombstonesPtr& erased) {
+    [[KVILT_COLD]] std::unique_ptr<Job> plan_partial_merge(const Version& version, const Snapshots& snapshots,
+                                                           std::uint64_t bytes_max, const RangeTombstonesPtr& erased) {
         const auto plan = version.picker(limits_).pick_partial_merge(bytes_max);
         if (!plan) return nullptr;
         last_full_compaction_ = {};
@@ -267,9 +267,9 @@ public:
     }
 
     std::uint64_t merge_after_reads() const noexcept { return options_.merge_after_reads; }
-    [[gnu::noinline]] std::unique_ptr<Job> plan_for_reads(const Version& version, const Snapshots& snapshots,
-                                                          std::uint64_t reads,
-                                                          const RangeTombstonesPtr& erased = nullptr) {
+    [[KVILT_NOINLINE]] std::unique_ptr<Job> plan_for_reads(const Version& version, const Snapshots& snapshots,
+                                                           std::uint64_t reads,
+                                                           const RangeTombstonesPtr& erased = nullptr) {
         if (version.runs() < 2) return nullptr;
         const auto plan = version.picker(limits_).pick_for_reads(reads);
         if (!plan) return nullptr;
@@ -280,9 +280,9 @@ public:
     // Rewrites one file of the current Version without its obsolete records, including those that a newer run shadows.
     // Unlike a merge, this moves no records between runs, so it needs disk space only for what is left of the file.
     // Returns an empty edit if the file is gone or has nothing to drop. A failed call leaves no files behind.
-    [[gnu::noinline, gnu::cold]] Result<TableEdit> purge(std::uint64_t number, const Snapshots& snapshots,
-                                                         const RangeTombstonesPtr& erased,
-                                                         const Superseded& superseded = {}) {
+    [[KVILT_NOINLINE, KVILT_COLD]] Result<TableEdit> purge(std::uint64_t number, const Snapshots& snapshots,
+                                                           const RangeTombstonesPtr& erased,
+                                                           const Superseded& superseded = {}) {
         last_full_compaction_ = {};
         for (std::size_t run = 0; run < current_->runs(); ++run)
             for (const OpenFile<Reader>& file : current_->files_of(run))
@@ -290,18 +290,18 @@ public:
         return TableEdit();
     }
     // Whether purge() may be able to drop a record of this file that lies in `range`. Reads only that range.
-    [[gnu::noinline, gnu::cold]] Result<bool> has_garbage(std::uint64_t number, const Range& range,
-                                                          const Snapshots& snapshots,
-                                                          const RangeTombstonesPtr& erased) const {
+    [[KVILT_NOINLINE, KVILT_COLD]] Result<bool> has_garbage(std::uint64_t number, const Range& range,
+                                                            const Snapshots& snapshots,
+                                                            const RangeTombstonesPtr& erased) const {
         for (std::size_t run = 0; run < current_->runs(); ++run)
             for (const OpenFile<Reader>& file : current_->files_of(run))
                 if (file.reader->file().number == number) return has_garbage_in(run, file, range, snapshots, erased);
         return false;
     }
     // Estimates the share of this file, from 0 to 1, that purge() would drop.
-    [[gnu::noinline, gnu::cold]] double garbage_share(std::uint64_t number, const Snapshots& snapshots,
-                                                      const RangeTombstonesPtr& erased,
-                                                      const Superseded& superseded) const {
+    [[KVILT_NOINLINE, KVILT_COLD]] double garbage_share(std::uint64_t number, const Snapshots& snapshots,
+                                                        const RangeTombstonesPtr& erased,
+                                                        const Superseded& superseded) const {
         for (std::size_t run = 0; run < current_->runs(); ++run)
             for (const OpenFile<Reader>& file : current_->files_of(run))
                 if (file.reader->file().number == number)
@@ -320,7 +320,7 @@ public:
 
     std::uint64_t debt_bytes(const Version& version) const noexcept { return version.debt_bytes(); }
 
-    [[gnu::noinline]] ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
+    [[KVILT_NOINLINE]] ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
         return table::find_erased(version, erased);
     }
     std::uint64_t covered_bytes(const Version& version, const RangeTombstone& tombstone) const {
@@ -330,7 +330,7 @@ public:
         return bytes;
     }
 
-    [[gnu::noinline]] Result<std::uint64_t> approximate_size(const Version& version, const Range& range) const {
+    [[KVILT_NOINLINE]] Result<std::uint64_t> approximate_size(const Version& version, const Range& range) const {
         std::uint64_t bytes = 0;
         for (std::size_t run = 0; run < version.runs(); ++run) {
             const auto files = version.files_of(run);
@@ -343,7 +343,7 @@ public:
         return bytes;
     }
 
-    [[gnu::noinline]] Result<bool> check_ahead(std::size_t bytes) {
+    [[KVILT_NOINLINE]] Result<bool> check_ahead(std::size_t bytes) {
         if constexpr (checks_ahead) {
             if (unchecked_.empty()) return false;
             auto more = unchecked_.back().reader->check_ahead(next_unchecked_block_, bytes);
@@ -356,7 +356,7 @@ public:
         return !unchecked_.empty();
     }
 
-    [[gnu::noinline]] Result<std::uint64_t> verify(const Version& version) const {
+    [[KVILT_NOINLINE]] Result<std::uint64_t> verify(const Version& version) const {
         std::uint64_t bytes = 0;
         for (const auto& file : version.open_files()) {
             KVILT_TRY_ASSIGN(checked, file.reader->verify());

@@ -33,10 +33,10 @@ struct OpenFile {
 
     bool same_run(const OpenFile& other) const noexcept { return level == other.level && run == other.run; }
 
-    [[gnu::always_inline]] bool ends_below(Bytes key, std::uint64_t head) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool ends_below(Bytes key, std::uint64_t head) const noexcept {
         return last_head != head ? last_head < head : table_file::compare_keys(last, key) < 0;
     }
-    [[gnu::always_inline]] bool begins_above(Bytes key, std::uint64_t head) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool begins_above(Bytes key, std::uint64_t head) const noexcept {
         return first_head != head ? first_head > head : table_file::compare_keys(first, key) > 0;
     }
 
@@ -72,8 +72,8 @@ bool move_file(std::uint64_t number, kvilt::detail::LeanVector<OpenFile<Reader>>
 
 // The first file in the run whose last key is >= `key`.
 template <class Reader>
-[[gnu::always_inline]] inline const OpenFile<Reader>* find_file(std::span<const OpenFile<Reader>> run, Bytes key,
-                                                                std::uint64_t head) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline const OpenFile<Reader>* find_file(std::span<const OpenFile<Reader>> run, Bytes key,
+                                                                 std::uint64_t head) noexcept {
     const OpenFile<Reader>* at = run.data();
     if (run.size() <= 1) return at + (run.size() == 1 && at->ends_below(key, head) ? 1 : 0);
     return std::partition_point(at, at + run.size(), [&](const auto& file) { return file.ends_below(key, head); });
@@ -198,7 +198,7 @@ public:
     };
 
 private:
-    [[gnu::always_inline]] const Reader* candidate(std::size_t run, const LookupKey& wanted) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] const Reader* candidate(std::size_t run, const LookupKey& wanted) const noexcept {
         const auto files = files_of(run);
         const OpenFile<Reader>* file = find_file(files, wanted.key, wanted.head);
         if (file == files.data() + files.size()) return nullptr;
@@ -207,7 +207,7 @@ private:
     }
 
     template <class Found>
-    [[gnu::always_inline]] static Result<bool> find_in(const Reader& reader, const LookupKey& wanted, Found& found) {
+    [[KVILT_ALWAYS_INLINE]] static Result<bool> find_in(const Reader& reader, const LookupKey& wanted, Found& found) {
         auto hit = reader.find(wanted.key, wanted.hash, wanted.at, found);
         if constexpr (requires { found.count_search(reader, wanted.hash, true); })
             found.count_search(reader, wanted.hash, hit && *hit); // see detail/engine/monitor/monitor.hpp

@@ -287,13 +287,13 @@ private:
                     reads_, place, std::move(range));
     }
 
-    [[no_unique_address]] Monitor monitor_;
+    [[KVILT_NO_UNIQUE_ADDRESS]] Monitor monitor_;
     const Store* store_;
     // This field and the next three are mutable because reads update them.
     mutable typename Base::Committer commit_;
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
-    [[no_unique_address]] mutable std::conditional_t<remote, ReadCache<Base>, NoReadCache> cache_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable std::conditional_t<remote, ReadCache<Base>, NoReadCache> cache_{};
     Batch fences_{};                            // holds only fences, never records
     mutable Deadline read_until_ = no_deadline; // the earliest deadline of any value that was read
     SequenceMode sequence_mode_ = SequenceMode::undecided;

@@ -124,11 +124,11 @@ Outcome flatten(T returned) {
     }
 }
 
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> too_many_conflicts(std::size_t attempts);
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> commit_conflicts();
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> too_many_conflicts(std::size_t attempts);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> commit_conflicts();
 // `operation` is "commit" or "roll back".
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> ended_inside_transact(const char* operation);
-[[gnu::cold]] KVILT_DECL std::unexpected<Error> ended_by_callback(const char* operation);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> ended_inside_transact(const char* operation);
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> ended_by_callback(const char* operation);
 
 } // namespace kvilt::detail
 

@@ -18,7 +18,8 @@ public:
 
     // Returns a description of the violation, or an empty string.
     std::string run() {
-        MemoryWorld world({.seed = seed_, .file_bytes_max = 1_MiB});
+        // Windows' rules also require a log to flush its mappings.
+        MemoryWorld world({.seed = seed_, .file_bytes_max = 1_MiB, .rules = FileRules::windows});
         if (!world.files().create_directory(directory)) return "cannot create the log directory in the MemoryWorld";
         LogHarness<L> harness(context(world), small_segments<L>(), seed_);
         watch(world, harness, 0);

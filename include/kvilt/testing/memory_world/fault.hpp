@@ -4,8 +4,8 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
-#include <cerrno>
 #include <optional>
 #include <string>
 #include <utility>
@@ -63,12 +63,12 @@ struct Call {
 
 /// An I/O error to inject with MemoryWorld::inject(). A call matches the fault if it matches both `kind` and `path`.
 struct Fault {
-    std::optional<CallKind> kind{}; ///< The kind of call to match, or empty to match any kind.
-    std::uint64_t call = 1;         ///< Which matching call fails, counting from 1 after the injection.
-    int os_code = EIO;              ///< The `errno` value that the call fails with.
-    bool for_ever = false;          ///< Whether the fault is permanent, so that all later matching calls fail too.
-    std::uint64_t bytes_done = 0;   ///< The number of bytes that a write transfers before it fails.
-    std::string path{};             ///< Matches only calls whose path contains this string.
+    std::optional<CallKind> kind{};         ///< The kind of call to match, or empty to match any kind.
+    std::uint64_t call = 1;                 ///< Which matching call fails, counting from 1 after the injection.
+    int os_code = detail::os::device_error; ///< The `errno` value that the call fails with.
+    bool for_ever = false;        ///< Whether the fault is permanent, so that all later matching calls fail too.
+    std::uint64_t bytes_done = 0; ///< The number of bytes that a write transfers before it fails.
+    std::string path{};           ///< Matches only calls whose path contains this string.
 };
 
 /// @cond

@@ -45,6 +45,11 @@ public:
     // mapping needs unreserved space and the disk is full.
     KVILT_DECL bool sync(std::uint64_t pages_free);
 
+    // From now on, sync() persists each page as it was at its last write() or flush(), and not as a mapping has left
+    // it.
+    KVILT_DECL void require_flushes();
+    KVILT_DECL void flush(std::uint64_t offset, std::size_t count);
+
     // Called after a failed sync. Marks the dirty pages clean even though they never reached the disk.
     KVILT_DECL void mark_falsely_clean();
 
@@ -77,8 +82,11 @@ public:
             durable_bytes_ = bytes_;
         }
         for (std::size_t page = 0; page < pages_for(bytes_); ++page)
-            if (!is_unchanged(page) && !is_falsely_clean(page, visible_page(page)))
+            if (!is_unchanged(page) && !is_falsely_clean(page, visible_page(page))) {
+                const bool was_synced = flushed_ && page_at(*flushed_, page) == page_at(durable_, page);
                 set_page(durable_, page, merge_sectors(page, ask));
+                if (was_synced) set_page(*flushed_, page, page_at(durable_, page)); // a sync must not undo this
+            }
     }
 
     // Returns the file as it would be after the process is killed, with the same current and durable contents.
@@ -88,7 +96,7 @@ public:
     KVILT_DECL void flip(std::uint64_t offset, char mask);
 
 private:
-    KVILT_DECL void set_bytes(std::uint64_t bytes) noexcept;
+    KVILT_DECL void set_bytes(std::uint64_t bytes);
 
     KVILT_DECL Image& image();
 
@@ -121,6 +129,7 @@ private:
     PageTable initial_pages_;                   // holds the contents until image_ is created
     std::unique_ptr<Image> image_;              // current bytes, once the file has been opened
     std::map<std::size_t, Page> falsely_clean_; // pages that count as clean but are not durable
+    std::optional<PageTable> flushed_;          // see require_flushes()
     std::vector<bool> allocated_;               // whether each page has disk space allocated
 };
 

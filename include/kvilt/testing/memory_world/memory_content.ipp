@@ -30,6 +30,7 @@ KVILT_DECL std::size_t Content::write(std::uint64_t offset, Bytes bytes, std::ui
     set_bytes(std::max(bytes_, fits));
     std::memcpy(address() + offset, bytes.data(), count);
     mark_dirty(offset, count);
+    flush(offset, count);
     return count;
 }
 
@@ -37,6 +38,7 @@ KVILT_DECL void Content::resize(std::uint64_t bytes) {
     if (bytes < bytes_) {
         std::memset(address() + bytes, 0, static_cast<std::size_t>(bytes_ - bytes));
         mark_dirty(bytes, static_cast<std::size_t>(bytes_ - bytes));
+        if (flushed_) truncate_pages(*flushed_, bytes);
         allocated_.resize(std::min(allocated_.size(), pages_for(bytes)));
     }
     set_bytes(bytes);
@@ -60,8 +62,8 @@ KVILT_DECL std::uint64_t Content::pages_taken() const noexcept {
 
 KVILT_DECL bool Content::sync(std::uint64_t pages_free) {
     for (std::size_t page = 0; page < pages_for(bytes_); ++page) {
-        if (!is_unchanged(page)) {
-            const Page seen = visible_page(page);
+        if (flushed_ ? page_at(*flushed_, page) != page_at(durable_, page) : !is_unchanged(page)) {
+            const Page seen = flushed_ ? page_at(*flushed_, page) : visible_page(page);
             if (is_falsely_clean(page, seen)) continue;
             if (seen != zero_page && !allocate_page(page, pages_free)) return false;
             set_page(durable_, page, seen);
@@ -73,9 +75,21 @@ KVILT_DECL bool Content::sync(std::uint64_t pages_free) {
     return true;
 }
 
+KVILT_DECL void Content::require_flushes() {
+    if (flushed_) return;
+    flushed_ = durable_;
+    flush(0, static_cast<std::size_t>(bytes_));
+}
+
+KVILT_DECL void Content::flush(std::uint64_t offset, std::size_t count) {
+    if (!flushed_ || count == 0) return;
+    for (auto page = static_cast<std::size_t>(offset / page_bytes); page < pages_for(offset + count); ++page)
+        if (const Page seen = visible_page(page); seen != page_at(*flushed_, page)) set_page(*flushed_, page, seen);
+}
+
 KVILT_DECL void Content::mark_falsely_clean() {
     for (std::size_t page = 0; page < pages_for(bytes_); ++page)
-        if (!is_unchanged(page)) falsely_clean_[page] = visible_page(page);
+        if (!is_unchanged(page)) falsely_clean_[page] = flushed_ ? page_at(*flushed_, page) : visible_page(page);
 }
 
 KVILT_DECL void Content::mark_dirty(std::uint64_t offset, std::size_t count) {
@@ -92,6 +106,7 @@ KVILT_DECL std::shared_ptr<Content> Content::after_kill() const {
     copy->initial_pages_.resize(pages_for(bytes_));
     for (std::size_t page = 0; page < pages_for(bytes_); ++page)
         if (!is_unchanged(page)) set_page(copy->initial_pages_, page, visible_page(page));
+    copy->flushed_ = flushed_;
     copy->falsely_clean_ = falsely_clean_;
     copy->allocated_ = allocated_;
     return copy;
@@ -105,11 +120,12 @@ KVILT_DECL void Content::flip(std::uint64_t offset, char mask) {
     content[at] = static_cast<char>(content[at] ^ mask);
     if (offset < durable_bytes_) set_page(durable_, page, content);
     mark_dirty(offset, 1);
+    flush(offset, 1);
 }
 
-KVILT_DECL void Content::set_bytes(std::uint64_t bytes) noexcept {
-    bytes_ = bytes;
+KVILT_DECL void Content::set_bytes(std::uint64_t bytes) {
     if (image_) image_->extend_used(static_cast<std::size_t>(bytes));
+    bytes_ = bytes;
 }
 
 KVILT_DECL Image& Content::image() {

@@ -5,6 +5,7 @@
 
 #include <kvilt/detail/env/os_error.hpp>
 #include <kvilt/testing/memory_world/fault.hpp>
+#include <kvilt/testing/memory_world/file_rules.hpp>
 #include <kvilt/testing/memory_world/memory_tree.hpp>
 
 #include <array>
@@ -28,6 +29,10 @@ struct Disk {
     std::vector<std::weak_ptr<Node>> opened;
     std::uint64_t capacity_bytes = unlimited;
     std::size_t file_bytes_max = 0;
+    FileRules rules = FileRules::posix;
+
+    // Whether the rules forbid replacing, moving or removing `node`, because it or something below it is open.
+    bool is_in_use(const NodePtr& node) const { return rules == FileRules::windows && node && node->has_open_part(); }
 
     // Executes one call: counts it, runs the hook, and then either fails it with an injected fault or runs `act` under
     // the lock. The hook runs without the lock and may throw. `on_fault(fault)` applies the side effects of a failed

@@ -16,7 +16,11 @@ public:
     KVILT_DECL Handle(std::shared_ptr<Disk> disk, NodePtr node);
     Handle(const Handle&) = delete;
     Handle& operator=(const Handle&) = delete;
-    ~Handle() { --node_->handles; }
+    ~Handle() { close(); }
+
+    void close() noexcept {
+        if (std::exchange(is_open_, false)) --node_->handles;
+    }
 
     Disk& disk() const noexcept { return *disk_; }
     const std::shared_ptr<Disk>& shared_disk() const noexcept { return disk_; }
@@ -26,18 +30,23 @@ public:
 private:
     std::shared_ptr<Disk> disk_;
     NodePtr node_;
+    bool is_open_ = true;
 };
 
 class MemoryMapping final : public Mapping {
 public:
     // Call with the disk's lock held.
     KVILT_DECL MemoryMapping(const Handle& file, MapMode mode);
+    ~MemoryMapping() override { --handle_.node()->mappings; }
 
     char* data() const noexcept override { return data_; }
     std::size_t bytes() const noexcept override { return bytes_; }
 
     // will_write marks pages dirty, because on a real system it triggers write faults.
     KVILT_DECL bool advise(Advice advice, std::size_t offset, std::size_t count) const noexcept override;
+
+    // Never fails and is not counted, because the sync that follows it can do both.
+    KVILT_DECL Result<void> flush(std::size_t offset, std::size_t count) const override;
 
 private:
     Handle handle_;

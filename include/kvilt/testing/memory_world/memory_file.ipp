@@ -1,6 +1,7 @@
 // Definitions for memory_file.hpp.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/testing/memory_world/memory_file.hpp>
 
 namespace kvilt::memory {
@@ -14,14 +15,15 @@ KVILT_DECL MemoryMapping::MemoryMapping(const Handle& file, MapMode mode)
     : handle_(file.shared_disk(), file.node()), mode_(mode) {
     Content& content = handle_.content();
     bytes_ = static_cast<std::size_t>(content.bytes());
-    if (bytes_ == 0) return;
-    data_ = content.address();
-    if (mode == MapMode::copy) {
+    if (bytes_ != 0) data_ = content.address();
+    if (bytes_ != 0 && mode == MapMode::write && handle_.disk().rules == FileRules::windows) content.require_flushes();
+    if (bytes_ != 0 && mode == MapMode::copy) {
         copy_ = std::make_unique<Image>(bytes_);
         copy_->extend_used(bytes_);
         content.read(0, copy_->data(), bytes_);
         data_ = copy_->data();
     }
+    ++handle_.node()->mappings;
 }
 
 KVILT_DECL bool MemoryMapping::advise(Advice advice, std::size_t offset, std::size_t count) const noexcept {
@@ -31,9 +33,15 @@ KVILT_DECL bool MemoryMapping::advise(Advice advice, std::size_t offset, std::si
     return true;
 }
 
+KVILT_DECL Result<void> MemoryMapping::flush(std::size_t offset, std::size_t count) const {
+    const std::lock_guard lock(handle_.disk().mutex);
+    if (mode_ == MapMode::write && offset < bytes_) handle_.content().flush(offset, std::min(count, bytes_ - offset));
+    return {};
+}
+
 KVILT_DECL Result<std::size_t> MemoryFile::read_at(std::uint64_t offset, char* to, std::size_t count) const {
     return perform(CallKind::read, offset, count, [&]() -> Result<std::size_t> {
-        if (closed_) return failed("read", EBADF);
+        if (closed_) return failed("read", detail::os::bad_descriptor);
         return handle_.content().read(offset, to, count);
     });
 }
@@ -41,7 +49,8 @@ KVILT_DECL Result<std::size_t> MemoryFile::read_at(std::uint64_t offset, char* t
 KVILT_DECL Result<void> MemoryFile::write_at(std::uint64_t offset, Bytes bytes) {
     const auto act = [&]() -> Result<void> {
         if (const int wrong = write_error(offset + bytes.size())) return failed("write", wrong);
-        if (handle_.content().write(offset, bytes, disk().pages_free()) < bytes.size()) return failed("write", ENOSPC);
+        if (handle_.content().write(offset, bytes, disk().pages_free()) < bytes.size())
+            return failed("write", detail::os::no_space);
         return {};
     };
     const auto tear = [&](const Fault& fault) {
@@ -53,9 +62,9 @@ KVILT_DECL Result<void> MemoryFile::write_at(std::uint64_t offset, Bytes bytes) 
 
 KVILT_DECL Result<void> MemoryFile::sync() {
     const auto act = [&]() -> Result<void> {
-        if (closed_) return failed("sync", EBADF);
+        if (closed_) return failed("sync", detail::os::bad_descriptor);
         if (!disk().tree.has_name(*handle_.node())) return detail::removed_while_open("sync", path_);
-        if (!handle_.content().sync(disk().pages_free())) return failed("sync", ENOSPC);
+        if (!handle_.content().sync(disk().pages_free())) return failed("sync", detail::os::no_space);
         return {};
     };
     return disk().perform(call(CallKind::sync, 0, 0), act,
@@ -69,7 +78,7 @@ KVILT_DECL std::uint64_t MemoryFile::seek_data(std::uint64_t offset) const noexc
 
 KVILT_DECL Result<std::uint64_t> MemoryFile::size() const {
     return perform(CallKind::size, 0, 0, [&]() -> Result<std::uint64_t> {
-        if (closed_) return failed("size", EBADF);
+        if (closed_) return failed("size", detail::os::bad_descriptor);
         return handle_.content().bytes();
     });
 }
@@ -77,6 +86,8 @@ KVILT_DECL Result<std::uint64_t> MemoryFile::size() const {
 KVILT_DECL Result<void> MemoryFile::resize(std::uint64_t bytes) {
     return perform(CallKind::resize, 0, bytes, [&]() -> Result<void> {
         if (const int wrong = write_error(bytes)) return failed("resize", wrong);
+        if (disk().rules == FileRules::windows && bytes < handle_.content().bytes() && handle_.node()->mappings != 0)
+            return failed("resize", detail::os::in_use);
         handle_.content().resize(bytes);
         return {};
     });
@@ -85,15 +96,15 @@ KVILT_DECL Result<void> MemoryFile::resize(std::uint64_t bytes) {
 KVILT_DECL Result<void> MemoryFile::reserve(std::uint64_t bytes) {
     return perform(CallKind::reserve, 0, bytes, [&]() -> Result<void> {
         if (const int wrong = write_error(bytes)) return failed("reserve", wrong);
-        if (!handle_.content().reserve(bytes, disk().pages_free())) return failed("reserve", ENOSPC);
+        if (!handle_.content().reserve(bytes, disk().pages_free())) return failed("reserve", detail::os::no_space);
         return {};
     });
 }
 
 KVILT_DECL Result<std::unique_ptr<Mapping>> MemoryFile::map(MapMode mode) {
     return perform(CallKind::map, 0, 0, [&]() -> Result<std::unique_ptr<Mapping>> {
-        if (closed_) return failed("map", EBADF);
-        if (mode == MapMode::write && !writable_) return failed("map", EACCES);
+        if (closed_) return failed("map", detail::os::bad_descriptor);
+        if (mode == MapMode::write && !writable_) return failed("map", detail::os::access_denied);
         return std::make_unique<MemoryMapping>(handle_, mode);
     });
 }
@@ -101,6 +112,7 @@ KVILT_DECL Result<std::unique_ptr<Mapping>> MemoryFile::map(MapMode mode) {
 KVILT_DECL Result<void> MemoryFile::close() {
     return perform(CallKind::close, 0, 0, [&]() -> Result<void> {
         closed_ = true;
+        if (disk().rules == FileRules::windows) handle_.close();
         return {};
     });
 }
@@ -114,8 +126,8 @@ KVILT_DECL std::unexpected<Error> MemoryFile::failed(const char* operation, int 
 }
 
 KVILT_DECL int MemoryFile::write_error(std::uint64_t end) const noexcept {
-    if (closed_ || !writable_) return EBADF;
-    return end > handle_.content().bytes_max() ? EFBIG : 0;
+    if (closed_ || !writable_) return detail::os::bad_descriptor;
+    return end > handle_.content().bytes_max() ? detail::os::file_too_large : 0;
 }
 
 } // namespace kvilt::memory

@@ -12,12 +12,16 @@ class MemoryDirectoryLock final : public DirectoryLock {
 public:
     // Call with the disk's lock held and the directory already marked as locked.
     MemoryDirectoryLock(std::shared_ptr<Disk> disk, NodePtr directory)
-        : disk_(std::move(disk)), directory_(std::move(directory)) {}
+        : disk_(std::move(disk)), directory_(std::move(directory)) {
+        if (const auto file = directory_->names.find("LOCK"); file != directory_->names.end())
+            file_.emplace(disk_, file->second);
+    }
     KVILT_DECL ~MemoryDirectoryLock() override;
 
 private:
     std::shared_ptr<Disk> disk_;
     NodePtr directory_;
+    std::optional<Handle> file_{};
 };
 
 class MemoryFileSystem final : public FileSystem {
@@ -49,8 +53,10 @@ public:
     KVILT_DECL std::uint64_t free_bytes(const std::string& directory) const override;
 
 private:
+    // Call with the disk's lock held.
     MemoryFileSystem(std::shared_ptr<Disk> disk, NodePtr held, std::string base_path)
-        : disk_(std::move(disk)), base_(std::move(held)), base_path_(std::move(base_path)) {}
+        : disk_(std::move(disk)), base_(std::move(held)), base_path_(std::move(base_path)),
+          hold_(std::in_place, disk_, base_) {}
 
     KVILT_DECL Path at(const std::string& spelled) const;
 
@@ -73,6 +79,7 @@ private:
     std::shared_ptr<Disk> disk_;
     NodePtr base_{};          // the directory that open_directory() holds open
     std::string base_path_{}; // the path that base_ had when it was opened
+    std::optional<Handle> hold_{};
 };
 
 } // namespace kvilt::memory

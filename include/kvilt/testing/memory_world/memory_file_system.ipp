@@ -1,6 +1,7 @@
 // Definitions for memory_file_system.hpp.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/testing/memory_world/memory_file_system.hpp>
 
 namespace kvilt::memory {
@@ -20,19 +21,29 @@ KVILT_DECL Result<std::unique_ptr<File>> MemoryFileSystem::open(const std::strin
                 return detail::os_failure("create", path, wrong);
         } else {
             node = disk_->tree.find(at(path));
-            if (!node) return detail::os_failure("open", path, ENOENT);
-            if (node->is_directory()) return detail::os_failure("open", path, EISDIR);
+            if (!node) return detail::os_failure("open", path, detail::os::not_found);
+            if (node->is_directory()) return detail::os_failure("open", path, detail::os::is_directory);
         }
         return std::make_unique<MemoryFile>(disk_, std::move(node), path, mode != OpenMode::read);
     });
 }
 
 KVILT_DECL Result<void> MemoryFileSystem::remove(const std::string& path) {
-    return change(CallKind::remove, path, path, [&] { return disk_->tree.remove(at(path)); });
+    return change(CallKind::remove, path, path, [&] {
+        const NodePtr node = disk_->tree.find(at(path));
+        if (!disk_->is_in_use(node)) return disk_->tree.remove(at(path));
+        if (node->is_directory()) return node->names.empty() ? detail::os::in_use : detail::os::not_empty;
+        disk_->tree.find(at(std::string(detail::directory_of(path))))->removed.push_back(node);
+        return disk_->tree.remove(at(path));
+    });
 }
 
 KVILT_DECL Result<void> MemoryFileSystem::rename(const std::string& from, const std::string& to) {
-    return change(CallKind::rename, from, from + " to " + to, [&] { return disk_->tree.rename(at(from), at(to)); });
+    return change(CallKind::rename, from, from + " to " + to, [&] {
+        const NodePtr node = disk_->tree.find(at(from));
+        if (node && disk_->is_in_use(node->is_directory() ? node : disk_->tree.find(at(to)))) return detail::os::in_use;
+        return disk_->tree.rename(at(from), at(to));
+    });
 }
 
 KVILT_DECL Result<void> MemoryFileSystem::link(const std::string& from, const std::string& to) {
@@ -91,7 +102,7 @@ KVILT_DECL Result<std::unique_ptr<FileSystem>> MemoryFileSystem::open_directory(
 KVILT_DECL Result<FileId> MemoryFileSystem::identify(const std::string& path) const {
     const std::lock_guard lock(disk_->mutex);
     const NodePtr node = disk_->tree.find(at(path));
-    if (!node) return detail::os_failure("identify", path, ENOENT);
+    if (!node) return detail::os_failure("identify", path, detail::os::not_found);
     return FileId{.inode = node->inode};
 }
 
@@ -109,8 +120,8 @@ KVILT_DECL Path MemoryFileSystem::at(const std::string& spelled) const {
 
 KVILT_DECL Result<NodePtr> MemoryFileSystem::find_directory(const char* operation, const std::string& path) const {
     NodePtr node = disk_->tree.find(at(path));
-    if (!node) return detail::os_failure(operation, path, ENOENT);
-    if (!node->is_directory()) return detail::os_failure(operation, path, ENOTDIR);
+    if (!node) return detail::os_failure(operation, path, detail::os::not_found);
+    if (!node->is_directory()) return detail::os_failure(operation, path, detail::os::not_directory);
     return node;
 }
 

@@ -4,12 +4,12 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/env/os/virtual_memory.hpp>
 #include <kvilt/testing/memory_world/memory_pages.hpp>
 
 #include <algorithm>
 #include <mutex>
 #include <new>
-#include <sys/mman.h>
 #include <utility>
 
 /// @cond
@@ -46,11 +46,8 @@ public:
                 return found;
             }
         }
-        void* at = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-        if (at == MAP_FAILED) detail::throw_bad_alloc();
-#ifdef MADV_NOHUGEPAGE
-        ::madvise(at, bytes, MADV_NOHUGEPAGE); // most files in tests are far smaller than a huge page
-#endif
+        void* const at = detail::os::reserve_pages(bytes);
+        if (at == nullptr) detail::throw_bad_alloc();
         return {static_cast<char*>(at), bytes};
     }
 
@@ -64,17 +61,15 @@ public:
                 return;
             }
         }
-        ::munmap(space.data, space.bytes);
+        detail::os::free_pages(space.data, space.bytes);
     }
 
 private:
     AddressSpacePool() { spare_.reserve(count_max); }
 
     // Recycling is disabled under AddressSanitizer so that it can report reads from a destroyed mapping.
-#if defined(__SANITIZE_ADDRESS__)
+#ifdef KVILT_ADDRESS_SANITIZER
     static constexpr bool reuses_ = false;
-#elif defined(__has_feature)
-    static constexpr bool reuses_ = !__has_feature(address_sanitizer);
 #else
     static constexpr bool reuses_ = true;
 #endif
@@ -94,7 +89,12 @@ public:
 
     // Marks the bytes below `end` as used, which must be done before writing to them. `end` is rounded up to a whole
     // page, because the last page of a mapping is writable even past the end of the file.
-    void extend_used(std::size_t end) noexcept { used_bytes_ = std::max(used_bytes_, pages_for(end) * page_bytes); }
+    void extend_used(std::size_t end) {
+        end = pages_for(end) * page_bytes;
+        if (end <= used_bytes_) return;
+        if (!detail::os::commit_pages(data() + used_bytes_, end - used_bytes_)) detail::throw_bad_alloc();
+        used_bytes_ = end;
+    }
 
 private:
     AddressSpace space_;

@@ -42,14 +42,14 @@ inline void set_page(PageTable& table, std::size_t page, const Page& content) {
 // These functions read memory the way a disk controller does, while other threads may be writing to it through a
 // mapping. That is not a data race in the program under test, so it is hidden from ThreadSanitizer.
 #ifdef KVILT_THREAD_SANITIZER
-__attribute__((no_sanitize("thread"), noinline)) inline void device_copy(char* to, const char* from,
-                                                                         std::size_t count) noexcept {
+[[KVILT_NO_THREAD_SANITIZER, KVILT_NOINLINE]] inline void device_copy(char* to, const char* from,
+                                                                      std::size_t count) noexcept {
     const volatile char* source = from;
     volatile char* target = to;
     for (std::size_t at = 0; at < count; ++at) target[at] = source[at];
 }
-__attribute__((no_sanitize("thread"), noinline)) inline bool device_equal(const char* left, const char* right,
-                                                                          std::size_t count) noexcept {
+[[KVILT_NO_THREAD_SANITIZER, KVILT_NOINLINE]] inline bool device_equal(const char* left, const char* right,
+                                                                       std::size_t count) noexcept {
     const volatile char* one = left;
     const volatile char* other = right;
     for (std::size_t at = 0; at < count; ++at)

@@ -7,7 +7,6 @@
 #include <kvilt/testing/memory_world/memory_content.hpp>
 
 #include <atomic>
-#include <cerrno>
 #include <map>
 #include <set>
 
@@ -36,10 +35,13 @@ struct Node {
     Names names{};
     Names durable_names{};
     std::vector<NameChange> pending{};
-    std::atomic<std::uint64_t> handles{0}; // open files and mappings; they keep the space of a removed file allocated
+    std::atomic<std::uint64_t> handles{0}; // open files, mappings and held directories; a removed file keeps its space
+    std::atomic<std::uint64_t> mappings{0};
+    std::vector<std::weak_ptr<Node>> removed{}; // under Windows' rules, the files that were open when they were removed
     std::uint64_t inode = ++last_inode;
 
     bool is_directory() const noexcept { return content == nullptr; }
+    KVILT_DECL bool has_open_part() const;
 };
 
 // A path, together with the directory where its lookup starts: either the root or a directory that is held open.

@@ -1,6 +1,7 @@
 // Definitions for memory_tree.hpp.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/testing/memory_world/memory_tree.hpp>
 
 namespace kvilt::memory {
@@ -12,6 +13,14 @@ KVILT_DECL void NameChange::apply_to(Names& names) const {
         else
             names.erase(name);
     }
+}
+
+KVILT_DECL bool Node::has_open_part() const {
+    for (const auto& [name, child] : names)
+        if (child->has_open_part()) return true;
+    for (const auto& weak : removed)
+        if (const NodePtr file = weak.lock(); file && file->handles != 0) return true;
+    return handles != 0;
 }
 
 KVILT_DECL NodePtr Tree::find(const Path& path) const {
@@ -26,7 +35,7 @@ KVILT_DECL NodePtr Tree::find(const Path& path) const {
 KVILT_DECL int Tree::create_file(const Path& path, std::size_t bytes_max, NodePtr& file) {
     Place place;
     if (const int wrong = locate(path, place)) return wrong;
-    if (child_of(*place.directory, place.name)) return EEXIST;
+    if (child_of(*place.directory, place.name)) return detail::os::already_exists;
     file = std::make_shared<Node>();
     file->content = std::make_shared<Content>(bytes_max);
     change(*place.directory, "create " + path.text, {{place.name, file}});
@@ -37,8 +46,8 @@ KVILT_DECL int Tree::remove(const Path& path) {
     Place place;
     if (const int wrong = locate(path, place)) return wrong;
     const NodePtr node = child_of(*place.directory, place.name);
-    if (!node) return ENOENT;
-    if (!node->names.empty()) return ENOTEMPTY;
+    if (!node) return detail::os::not_found;
+    if (!node->names.empty()) return detail::os::not_empty;
     change(*place.directory, "remove " + path.text, {{place.name, nullptr}});
     return 0;
 }
@@ -50,11 +59,12 @@ KVILT_DECL int Tree::rename(const Path& from, const Path& to) {
     if (const int wrong = locate(to, target)) return wrong;
     const NodePtr node = child_of(*source.directory, source.name);
     const NodePtr replaced = child_of(*target.directory, target.name);
-    if (!node) return ENOENT;
+    if (!node) return detail::os::not_found;
     if (node == replaced) return 0;
-    if (node->is_directory() && source.directory != target.directory) return EXDEV;
-    if (replaced && replaced->is_directory() != node->is_directory()) return node->is_directory() ? ENOTDIR : EISDIR;
-    if (replaced && !replaced->names.empty()) return ENOTEMPTY;
+    if (node->is_directory() && source.directory != target.directory) return detail::os::other_device;
+    if (replaced && replaced->is_directory() != node->is_directory())
+        return node->is_directory() ? detail::os::not_directory : detail::os::is_directory;
+    if (replaced && !replaced->names.empty()) return detail::os::not_empty;
     const std::string what = "rename " + from.text + " to " + to.text;
     if (source.directory == target.directory) {
         change(*source.directory, what, {{source.name, nullptr}, {target.name, node}});
@@ -68,10 +78,10 @@ KVILT_DECL int Tree::rename(const Path& from, const Path& to) {
 KVILT_DECL int Tree::link(const Path& from, const Path& to) {
     const NodePtr node = find(from);
     Place place;
-    if (!node) return ENOENT;
-    if (node->is_directory()) return EPERM;
+    if (!node) return detail::os::not_found;
+    if (node->is_directory()) return detail::os::not_permitted;
     if (const int wrong = locate(to, place)) return wrong;
-    if (child_of(*place.directory, place.name)) return EEXIST;
+    if (child_of(*place.directory, place.name)) return detail::os::already_exists;
     change(*place.directory, "link " + from.text + " to " + to.text, {{place.name, node}});
     return 0;
 }
@@ -79,13 +89,13 @@ KVILT_DECL int Tree::link(const Path& from, const Path& to) {
 KVILT_DECL int Tree::create_directory(const Path& path) {
     NodePtr at = path.from ? path.from : root_;
     for (const std::string& part : parts_of(path)) {
-        if (!at->is_directory()) return ENOTDIR;
+        if (!at->is_directory()) return detail::os::not_directory;
         NodePtr next = child_of(*at, part);
         if (!next) next = std::make_shared<Node>();
         make_durable(*at, part, next);
         at = std::move(next);
     }
-    return at->is_directory() ? 0 : ENOTDIR;
+    return at->is_directory() ? 0 : detail::os::not_directory;
 }
 
 KVILT_DECL void Tree::make_durable(Node& directory, const std::string& name, const NodePtr& node) {
@@ -192,16 +202,16 @@ KVILT_DECL NodePtr Tree::child_of(const Node& directory, const std::string& name
 
 KVILT_DECL int Tree::locate(const Path& path, Place& place) const {
     auto parts = parts_of(path);
-    if (parts.empty()) return EBUSY; // the root
+    if (parts.empty()) return detail::os::in_use; // the root
     place.name = std::move(parts.back());
     parts.pop_back();
     place.directory = path.from ? path.from : root_;
     for (const std::string& part : parts) {
         place.directory = child_of(*place.directory, part);
-        if (!place.directory) return ENOENT;
-        if (!place.directory->is_directory()) return ENOTDIR;
+        if (!place.directory) return detail::os::not_found;
+        if (!place.directory->is_directory()) return detail::os::not_directory;
     }
-    if (path.from && !has_name(*place.directory)) return ENOENT; // the directory was removed
+    if (path.from && !has_name(*place.directory)) return detail::os::not_found; // the directory was removed
     return 0;
 }
 

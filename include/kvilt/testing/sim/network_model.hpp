@@ -146,7 +146,7 @@ private:
         const bool tailed = link.random.chance_ppm(options.tail_ppm);
         const std::uint64_t tail = link.random.heavy_tailed(to_us(options.tail_delay), to_us(options.delay_max));
         if (tailed) drawn += tail;
-        if (__builtin_mul_overflow(drawn, link.factor, &drawn)) return to_us(options.delay_max);
+        if (kvilt::detail::product_overflows(drawn, link.factor, drawn)) return to_us(options.delay_max);
         return std::min(drawn, to_us(options.delay_max));
     }
 

@@ -30,7 +30,7 @@ public:
 private:
     static Duration saturating_add(Duration a, Duration b) noexcept {
         std::int64_t sum = 0;
-        if (!__builtin_add_overflow(a.count(), b.count(), &sum)) return Duration(sum);
+        if (!kvilt::detail::sum_overflows<std::int64_t>(a.count(), b.count(), sum)) return Duration(sum);
         return a.count() > 0 ? Duration::max() : Duration::min();
     }
 

@@ -33,11 +33,12 @@ public:
         /// If set to n, about one in n crash points is chosen at random and tested. Must be at least 1; higher values
         /// trade coverage for speed.
         std::uint64_t points_every = 1;
+        FileRules rules = FileRules::posix; ///< The rules of the simulated file system.
     };
 
     /// Creates a tester with its own MemoryWorld.
     explicit StoreCrashTester(const Options& options)
-        : options_(options), world_({.seed = options.seed, .file_bytes_max = 4_MiB}),
+        : options_(options), world_({.seed = options.seed, .file_bytes_max = 4_MiB, .rules = options.rules}),
           harness_({.store = options.store, .seed = options.seed, .value_bytes_max = options.value_bytes_max}, world_),
           tester_({.seed = options.seed, .every = options.points_every, .only = options.only_point},
                   [this](const CrashState& crash_state) { return check(crash_state, bounds(), 0); }) {}

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/testing/sim/store_harness.hpp>
 
 #include <set>
@@ -30,6 +31,7 @@ public:
         /// coverage for speed.
         std::uint64_t calls_every = 1;
         std::size_t value_bytes_max = 3000; ///< The maximum size of a value in bytes. Most values are much smaller.
+        FileRules rules = FileRules::posix; ///< The rules of the simulated file system.
     };
 
     /// Creates a tester. Each run uses a fresh MemoryWorld.
@@ -43,10 +45,11 @@ public:
         std::uint64_t bytes_done; ///< The number of bytes that a write transfers before it fails.
     };
     /// The failure modes that run() tries: transient and permanent `EIO` and `ENOSPC`.
-    static constexpr FailureMode failure_modes[] = {{"once with EIO", EIO, false, 0},
-                                                    {"permanently with EIO", EIO, true, 0},
-                                                    {"once with ENOSPC", ENOSPC, false, 100},
-                                                    {"permanently with ENOSPC", ENOSPC, true, ~std::uint64_t{0}}};
+    static constexpr FailureMode failure_modes[] = {
+        {"once with EIO", kvilt::detail::os::device_error, false, 0},
+        {"permanently with EIO", kvilt::detail::os::device_error, true, 0},
+        {"once with ENOSPC", kvilt::detail::os::no_space, false, 100},
+        {"permanently with ENOSPC", kvilt::detail::os::no_space, true, ~std::uint64_t{0}}};
 
     /// Fails each file system call of the workload in each of the failure modes, one per run.
     ///
@@ -81,7 +84,7 @@ public:
     ///
     /// @return An empty string on success; otherwise a description of the violation.
     std::string run(const kvilt::Fault& fault) {
-        MemoryWorld world({.seed = options_.seed, .file_bytes_max = 4_MiB});
+        MemoryWorld world({.seed = options_.seed, .file_bytes_max = 4_MiB, .rules = options_.rules});
         world.inject(fault);
         fault_hit_ = false;
         const auto clear_fault = [&] {
@@ -95,7 +98,7 @@ public:
     ///
     /// @return An empty string on success; otherwise a description of the violation.
     std::string run_out_of_space() {
-        MemoryWorld world({.seed = options_.seed, .file_bytes_max = 4_MiB});
+        MemoryWorld world({.seed = options_.seed, .file_bytes_max = 4_MiB, .rules = options_.rules});
         const auto before = [&](std::uint64_t action) {
             if (action % 5 == 4) world.set_capacity(world.used_bytes());
         };
@@ -104,7 +107,7 @@ public:
             ++faults_;
             world.set_capacity(memory::unlimited);
         };
-        return run(world, {.kind = CallKind::reserve, .os_code = ENOSPC}, before, clear_fault);
+        return run(world, {.kind = CallKind::reserve, .os_code = kvilt::detail::os::no_space}, before, clear_fault);
     }
 
 private:
@@ -193,7 +196,7 @@ private:
         Store& store = harness.store();
         if (std::string violation = harness.settle_failed_write(); !violation.empty()) return violation;
         // On a disk that is really full, every write tries to resume the store instead of being refused.
-        const bool refuses = world.files().free_bytes("/") == memory::unlimited;
+        const bool refuses = world.files().free_bytes(".") == memory::unlimited;
         if (std::string violation = refuses ? check_refusal(harness, fault) : ""; !violation.empty()) return violation;
         if constexpr (Harness::has_log)
             if (refuses && action.kind == Action::Kind::sync && store.sync())

@@ -13,7 +13,7 @@ namespace kvilt::collections {
 KVILT_DECL std::optional<std::vector<std::string>> CatalogueCopy::attach(const detail::CataloguePlace& place) {
     const std::lock_guard lock(mutex_);
     if (files_ != nullptr || place.files == nullptr) return std::nullopt;
-    path_ = std::string(place.directory) + detail::CataloguePlace::file_name;
+    path_ = detail::join_path(place.directory, detail::CataloguePlace::file_name);
     files_ = place.files;
     static_cast<void>(load()); // the caller records whatever is missing
     std::vector<std::string> keys;

@@ -14,8 +14,8 @@ KVILT_DECL void complete_migrations(Declaration& program);
 
 // Fails with Errc::incompatible if a field appears to be renamed, an enumerator has changed, or a migration is not the
 // one that was applied. `declared` is `stored` with the program's schema.
-[[gnu::cold]] KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
-                                                  const Declaration& program);
+[[KVILT_COLD]] KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
+                                                   const Declaration& program);
 
 // Whether the declared index `own` takes the place of `stored`. That is the case if `stored` has another version of the
 // same computed key, or if it indexes as a whole (as kvilt 0.13 did) the vector whose elements `own` indexes.
@@ -27,15 +27,16 @@ KVILT_DECL bool discard_dropped_indexes(const CatalogueEntry& stored, CatalogueE
 
 // Fails with Errc::incompatible if a unique index that the program does not declare would block its writes, or would
 // no longer be enforced.
-[[gnu::cold]] KVILT_DECL Result<void> check_unique_indexes(const CatalogueEntry& stored, const CatalogueEntry& declared,
-                                                           const Declaration& program);
+[[KVILT_COLD]] KVILT_DECL Result<void> check_unique_indexes(const CatalogueEntry& stored,
+                                                            const CatalogueEntry& declared, const Declaration& program);
 
 // Adds the missing notes to an entry that needs no other change, if the store accepts the write. Returns false if the
 // entry has changed since it was read.
-[[gnu::cold]] KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored, const Declaration& program);
+[[KVILT_COLD]] KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored,
+                                            const Declaration& program);
 
 // Returns the end of the message for a changed key type. It is empty unless a name or a time in it has changed.
-[[gnu::cold]] KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared);
+[[KVILT_COLD]] KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared);
 
 } // namespace kvilt::collections
 

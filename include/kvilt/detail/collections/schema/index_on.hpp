@@ -151,7 +151,7 @@ private:
     }
 
     template <class... Parts>
-    [[gnu::always_inline]] static void complete_entry(IndexEntry& entry, Bytes row_key, const Parts&... parts) {
+    [[KVILT_ALWAYS_INLINE]] static void complete_entry(IndexEntry& entry, Bytes row_key, const Parts&... parts) {
         std::size_t placed = 0;
         ((typed::append_key_part(entry.key, parts), placed = placed == 0 ? entry.key.size() : placed), ...);
         entry.finish(row_key, placed, is_unique, (collections::is_empty(parts) || ...));

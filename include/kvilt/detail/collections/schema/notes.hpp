@@ -44,26 +44,26 @@ struct Outline {
     detail::LeanVector<Place> places{};
 
     // Fails with Errc::corruption if `shape` is invalid. `enums` must outlive the result.
-    [[gnu::cold]] KVILT_DECL static Result<Outline> of(const std::string& shape,
-                                                       const detail::LeanVector<typed::EnumType>* enums = nullptr);
+    [[KVILT_COLD]] KVILT_DECL static Result<Outline> of(const std::string& shape,
+                                                        const detail::LeanVector<typed::EnumType>* enums = nullptr);
 
     // Returns the first place with this type, or nullptr.
-    [[gnu::cold]] KVILT_DECL Place* find(const typed::SchemaNode* type) noexcept;
+    [[KVILT_COLD]] KVILT_DECL Place* find(const typed::SchemaNode* type) noexcept;
     // Returns nullptr if the struct has no such field.
-    [[gnu::cold]] KVILT_DECL Place* field(const typed::SchemaNode* owner, std::string_view name) noexcept;
+    [[KVILT_COLD]] KVILT_DECL Place* field(const typed::SchemaNode* owner, std::string_view name) noexcept;
 
     // Sets Place::recorded for the rows of a stage, or for the results of a conversion.
-    [[gnu::cold]] KVILT_DECL void recall_enumerators(const CatalogueEntry& entry, Stage stage);
-    [[gnu::cold]] KVILT_DECL void recall_enumerators(const Conversion& producer);
+    [[KVILT_COLD]] KVILT_DECL void recall_enumerators(const CatalogueEntry& entry, Stage stage);
+    [[KVILT_COLD]] KVILT_DECL void recall_enumerators(const Conversion& producer);
 };
 
 // Returns the enumerators that the notes with this kind, shape and migration have for the enum at `position`.
-[[gnu::cold]] KVILT_DECL Enumerators noted_enumerators(const CatalogueEntry& entry, const CatalogueDefault& like,
-                                                       std::size_t position);
+[[KVILT_COLD]] KVILT_DECL Enumerators noted_enumerators(const CatalogueEntry& entry, const CatalogueDefault& like,
+                                                        std::size_t position);
 
 // Returns an empty note for the enums of a key.
-[[gnu::cold]] KVILT_DECL CatalogueDefault note_for(const KeyEnums& key);
-[[gnu::cold]] KVILT_DECL CatalogueDefault note_for(const Conversion& migration);
+[[KVILT_COLD]] KVILT_DECL CatalogueDefault note_for(const KeyEnums& key);
+[[KVILT_COLD]] KVILT_DECL CatalogueDefault note_for(const Conversion& migration);
 
 // A recorded enumerator, and a declared one that has taken its name or its number but not both.
 struct EnumConflict {
@@ -72,23 +72,23 @@ struct EnumConflict {
 };
 
 // Prefers a conflict in which the number has changed.
-[[gnu::cold]] KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const typed::EnumType& declared);
+[[KVILT_COLD]] KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const typed::EnumType& declared);
 
 // Prepares `type` as the target of a translation: its defaults are those that rows of this stage have always had, and
 // enumerators whose numbers have changed are matched by name. The values come from `producer`, if it is not null.
-[[gnu::cold]] KVILT_DECL Result<Outline> translation_target(const CatalogueEntry& entry, Stage stage,
-                                                            const typed::SchemaWithDefaults& type,
-                                                            const Conversion* producer = nullptr);
+[[KVILT_COLD]] KVILT_DECL Result<Outline> translation_target(const CatalogueEntry& entry, Stage stage,
+                                                             const typed::SchemaWithDefaults& type,
+                                                             const Conversion* producer = nullptr);
 
 // Returns program.type.defaults, with the recorded defaults in place of the program's own.
-[[gnu::cold]] KVILT_DECL detail::LeanVector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
-                                                                                         const Declaration& program);
+[[KVILT_COLD]] KVILT_DECL detail::LeanVector<std::vector<std::string>> effective_defaults(const CatalogueEntry& entry,
+                                                                                          const Declaration& program);
 
 // Whether any program has opened the table with AutoIncrement.
-[[gnu::cold]] KVILT_DECL bool has_sequence_note(const CatalogueEntry& entry) noexcept;
+[[KVILT_COLD]] KVILT_DECL bool has_sequence_note(const CatalogueEntry& entry) noexcept;
 
 // Appends the notes that `entry` lacks. It must contain the program's schema.
-[[gnu::cold]] KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& program);
+[[KVILT_COLD]] KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& program);
 
 } // namespace kvilt::collections
 

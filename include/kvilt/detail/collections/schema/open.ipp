@@ -124,7 +124,7 @@ public:
           signature_(program_->signature()), work_(opening.work), creates_(opening.creates) {}
 
     // Each round validates all collections, and then makes one change.
-    [[gnu::cold]] friend Result<void> open_all(std::span<Opener> all) {
+    [[KVILT_COLD]] friend Result<void> open_all(std::span<Opener> all) {
         for (const Opener& one : all) KVILT_TRY(one.check_declaration(all));
         // Each round makes progress, unless programs keep cancelling each other.
         for (std::size_t rounds = 0; rounds < 10'000 * all.size(); ++rounds) {

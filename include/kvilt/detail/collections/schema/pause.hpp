@@ -1,9 +1,10 @@
 // Waits for other clients of a shared store.
 #pragma once
 
+#include <kvilt/detail/env/os/scheduling.hpp>
+
 #include <algorithm>
 #include <cstdint>
-#include <ctime>
 #include <mutex> // provides the std::chrono clocks, and compiles faster than <chrono>
 
 namespace kvilt::collections {
@@ -14,10 +15,7 @@ inline std::uint64_t monotonic_us() noexcept {
 }
 
 // Returns early if the thread handles a signal.
-inline void pause_for_us(std::uint64_t us) noexcept {
-    const std::timespec pause{static_cast<std::time_t>(us / 1'000'000), static_cast<long>(us % 1'000'000 * 1'000)};
-    ::nanosleep(&pause, nullptr);
-}
+inline void pause_for_us(std::uint64_t us) noexcept { kvilt::detail::os::pause_ns(us * 1'000); }
 
 // Exponential backoff with jitter, up to a quarter of a second, for a client that has lost `losses` races in a row.
 inline void back_off(std::size_t losses) noexcept {

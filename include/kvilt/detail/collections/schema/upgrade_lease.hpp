@@ -40,7 +40,7 @@ struct UpgradeLease {
 
 // Whether the upgrader of `entry` seems to have died. The two clocks may disagree, so before it returns true, this
 // watches the lease for a quarter of its duration.
-[[gnu::cold]] KVILT_DECL Result<bool> has_lapsed(const Catalogue& catalogue, const CatalogueEntry& entry);
+[[KVILT_COLD]] KVILT_DECL Result<bool> has_lapsed(const Catalogue& catalogue, const CatalogueEntry& entry);
 
 } // namespace kvilt::collections
 

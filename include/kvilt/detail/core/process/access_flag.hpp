@@ -37,13 +37,13 @@ public:
     void close() noexcept { word_.store(&closed, std::memory_order_relaxed); }
     void take_over(AccessFlag& other) noexcept { word_ = other.word_.exchange(&closed); }
 
-    [[gnu::always_inline]] bool is_clear() const noexcept { return load() == ThisModule::build; }
+    [[KVILT_ALWAYS_INLINE]] bool is_clear() const noexcept { return load() == ThisModule::build; }
     bool is_of_this_build() const noexcept { return load() % one_reason == ThisModule::build; }
 
 private:
-    [[gnu::visibility("hidden")]] static constexpr Word closed{ThisModule::build + one_reason};
+    [[KVILT_HIDDEN]] static constexpr Word closed{ThisModule::build + one_reason};
 
-    [[gnu::always_inline]] std::uint64_t load() const noexcept {
+    [[KVILT_ALWAYS_INLINE]] std::uint64_t load() const noexcept {
         return word_.load(std::memory_order_relaxed)->load(std::memory_order_relaxed);
     }
 

@@ -20,7 +20,7 @@ enum class ScopeKind : std::uint8_t { callback, transaction, transact_function, 
 class ScopeEntry {
 public:
     // Throws std::bad_alloc if more than 31 scopes are active and no further block can be allocated.
-    [[gnu::noinline]] ScopeEntry(ScopeKind kind, const void* subject) {
+    [[KVILT_NOINLINE]] ScopeEntry(ScopeKind kind, const void* subject) {
         const ThreadState& thread = ThreadState::current();
         for (block_ = thread.scopes; !claim();) block_ = next_block();
         block_->entries[index_].subject.store(subject, std::memory_order_release);
@@ -34,12 +34,12 @@ public:
     }
 
     // A cheap test that rules out exists() by returning 0. Out of line for the same reason as ThreadState::current().
-    [[gnu::noinline]] static std::uint32_t may_exist() noexcept {
-        asm volatile("");
+    [[KVILT_NOINLINE]] static std::uint32_t may_exist() noexcept {
+        KVILT_SIDE_EFFECT();
         return first_used_->load(std::memory_order_relaxed);
     }
 
-    [[gnu::noinline]] static bool exists(ScopeKind kind, const void* subject) noexcept {
+    [[KVILT_NOINLINE]] static bool exists(ScopeKind kind, const void* subject) noexcept {
         return any_of(kind, subject, [](const Entry&) { return true; });
     }
 
@@ -80,7 +80,7 @@ private:
         return false;
     }
 
-    [[gnu::cold]] ScopeBlock* next_block() const {
+    [[KVILT_COLD]] ScopeBlock* next_block() const {
         block_->used.fetch_or(has_next, std::memory_order_relaxed);
         ScopeBlock* next = block_->next.load();
         if (next != nullptr) return next;

@@ -5,26 +5,23 @@
 // depending on symbol visibility and on the flags of dlopen(). State that must be unique therefore belongs in a store
 // or, failing that, in Process or ThreadState. Modules agree on those two without the help of symbols:
 //
-//   1. Each module has a Beacon in the initial image of its thread-local storage, which any other module can locate.
-//   2. All modules use the state of the first one, in load order, whose beacon has the same signature as their own.
+//   1. Each module has a Beacon, which any other module can locate; see first_copy.hpp.
+//   2. All modules use the state of the first one whose beacon has the same signature as their own.
 //      Different builds of kvilt, which cannot share a store anyway, therefore stay apart.
-//   3. That choice never changes, because new modules are appended to the list, and a module that contains kvilt is
-//      never unloaded. This also keeps valid the vtables, deleters and string literals that it leaves in a store.
+//   3. That choice never changes, because a module that contains kvilt is never unloaded. This also keeps valid the
+//      vtables, deleters and string literals that it leaves in a store.
 //   4. The state needs no constructor and has no destructor, so it is usable before and after main().
 //   5. No reference to a ThreadState is kept across a user's callback, which may resume on another thread.
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/process/spin_lock.hpp>
+#include <kvilt/detail/env/os/keep_loaded.hpp>
 #include <kvilt/version.hpp>
 
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-
-#if defined(__PIC__) && !defined(__PIE__)
-#include <dlfcn.h>
-#endif
 
 namespace kvilt::cluster {
 class ClientRequest;
@@ -73,9 +70,9 @@ struct Process {
 struct ThreadState {
     // Out of line and opaque, because compilers assume that a function stays on one thread, and would otherwise reuse
     // the result after a fiber has moved.
-    [[gnu::noinline]] static ThreadState& current() noexcept {
+    [[KVILT_NOINLINE]] static ThreadState& current() noexcept {
         static constinit thread_local ThreadState* found = nullptr;
-        asm volatile("");
+        KVILT_SIDE_EFFECT();
         return found != nullptr ? *found : find(found);
     }
 
@@ -90,7 +87,7 @@ struct ThreadState {
     bool scans_briefly = false; // see BriefScan
 
 private:
-    [[gnu::cold]] KVILT_DECL static ThreadState& find(ThreadState*& found) noexcept;
+    [[KVILT_COLD]] KVILT_DECL static ThreadState& find(ThreadState*& found) noexcept;
 };
 
 struct Beacon {
@@ -99,14 +96,14 @@ struct Beacon {
     ThreadState& (*thread)() noexcept;
 };
 
-// Returns the first beacon in the process with the same signature as `own`.
-[[gnu::cold]] KVILT_DECL const Beacon& find_first_beacon(const Beacon& own) noexcept;
+// Returns the first beacon in the process with the same signature as the calling module's two.
+[[KVILT_COLD]] KVILT_DECL const Beacon& find_first_beacon(const Beacon& constant, const Beacon& in_thread) noexcept;
 
 // The copies that belong to this executable or shared library.
-struct [[gnu::visibility("hidden")]] ThisModule {
+struct [[KVILT_HIDDEN]] ThisModule {
     static const Beacon& first_beacon() noexcept {
         static constinit std::atomic<const Beacon*> first{nullptr};
-        if (first.load() == nullptr) first.store(&find_first_beacon(beacon));
+        if (first.load() == nullptr) first.store(&find_first_beacon(initial_beacon, beacon));
         return *first.load();
     }
     static ThreadState& thread() noexcept {
@@ -114,32 +111,17 @@ struct [[gnu::visibility("hidden")]] ThisModule {
         return state;
     }
 
-#ifdef _LIBCPP_VERSION
-    static constexpr std::uint64_t standard_library = 1;
-#elif defined(_GLIBCXX_DEBUG)
-    static constexpr std::uint64_t standard_library = 2 + _GLIBCXX_USE_CXX11_ABI;
-#else
-    static constexpr std::uint64_t standard_library = 4 + _GLIBCXX_USE_CXX11_ABI;
-#endif
     static constexpr std::uint64_t release =
         (KVILT_VERSION_MAJOR * 1000 + KVILT_VERSION_MINOR) * 1000 + KVILT_VERSION_PATCH;
     // Modules with the same value agree on the layout of kvilt's types. No macro of kvilt's own changes a layout.
-    static constexpr std::uint64_t build = release * 8 + standard_library;
+    static constexpr std::uint64_t build = release * 8 + standard_library_abi;
 
     static inline constinit Process process{};
     static constexpr Beacon initial_beacon{{0x8f3a'd174'6c69'766b, 0x52c7'09be'e415'a69d, build}, &process, &thread};
     static inline constinit thread_local Beacon beacon = initial_beacon;
 
-#if defined(__PIC__) && !defined(__PIE__)
-    // Makes dlclose() leave this library in memory (invariant 3). It fails harmlessly in an executable.
-    static bool keep_loaded() noexcept {
-        Dl_info library{};
-        if (::dladdr(reinterpret_cast<void*>(&keep_loaded), &library) == 0) return false;
-        if (::dlopen(library.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE) != nullptr) return true;
-        static_cast<void>(::dlerror()); // the program must not find our error
-        return false;
-    }
-    [[gnu::used]] static inline const bool stays_loaded = keep_loaded();
+#ifdef KVILT_MAY_BE_SHARED_LIBRARY
+    [[KVILT_USED]] static inline const bool stays_loaded = os::keep_loaded(&process); // invariant 3
 #endif
 };
 

@@ -1,8 +1,9 @@
 // A lock for a few instructions.
 #pragma once
 
+#include <kvilt/detail/env/os/scheduling.hpp>
+
 #include <atomic>
-#include <sched.h>
 
 namespace kvilt::detail {
 
@@ -10,7 +11,7 @@ namespace kvilt::detail {
 class SpinLock {
 public:
     void lock() noexcept {
-        while (held_.exchange(true, std::memory_order_acquire)) ::sched_yield();
+        while (held_.exchange(true, std::memory_order_acquire)) os::yield();
     }
     void unlock() noexcept { held_.store(false, std::memory_order_release); }
 

@@ -5,9 +5,9 @@
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/commits_since.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 #include <algorithm>
-#include <cerrno>
 #include <memory>
 #include <mutex>
 #include <new>
@@ -124,7 +124,7 @@ private:
         Result<void> recorded;
         KVILT_TRY_BLOCK { recorded = state_.manifest().append(std::move(change)); }
         KVILT_CATCH(const std::bad_alloc&) { // the edit may be on disk, and later writes would get lower sequences
-            recorded = failure(Errc::full, "bulk load", {}, ENOMEM);
+            recorded = failure(Errc::full, "bulk load", {}, detail::os::no_memory);
         }
         if (!recorded) {
             if (state_.manifest().broken()) return state_.health.enter_read_only(std::move(recorded).error());

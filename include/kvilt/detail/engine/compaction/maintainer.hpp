@@ -211,7 +211,7 @@ public:
     }
 
     // Deletes the files that nothing uses any more, and returns whether `bytes` are then known to be free.
-    [[gnu::cold]] bool has_free(std::optional<std::size_t> bytes) KVILT_REQUIRES(maintainer_lock)
+    [[KVILT_COLD]] bool has_free(std::optional<std::size_t> bytes) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
         state_.epochs.collect();
         {
@@ -354,7 +354,7 @@ private:
     // Called for a new job after a compaction had no room. Merging the runs a part at a time still keeps their number
     // down, and needs room for only twice that part. If it fails too, nothing is tried until the disk has more room or
     // a few more memtables have been flushed.
-    [[gnu::cold]] void fit_job_to_disk() KVILT_REQUIRES(maintainer_lock) {
+    [[KVILT_COLD]] void fit_job_to_disk() KVILT_REQUIRES(maintainer_lock) {
         const std::size_t free = measure_space();
         if (free / 2 > table_bytes()) return;
         if (merges_without_room_ > 1 && free <= free_at_last_merge_ + free_at_last_merge_ / 4) return job_.reset();
@@ -373,7 +373,7 @@ private:
     // An unreadable sector blocks compaction just like a bad checksum, but an I/O error may be transient. It therefore
     // counts as corruption only once compaction debt has built up. A full device is exempt, because it already stops
     // writes.
-    [[gnu::cold]] std::unexpected<Error> compaction_failed(Error error) KVILT_REQUIRES(maintainer_lock) {
+    [[KVILT_COLD]] std::unexpected<Error> compaction_failed(Error error) KVILT_REQUIRES(maintainer_lock) {
         constexpr std::uint64_t debt_memtables_max = 16;
         const std::uint64_t debt = state_.tables->debt_bytes(current()) / state_.options.memtable.bytes_max;
         if (error == Errc::full) ++merges_without_room_;
@@ -421,7 +421,7 @@ private:
     }
 
     // Runs the pending flushes, the running compaction and a merge of all runs, until `wanted_bytes` are free.
-    [[gnu::cold]] Result<void> merge_until(std::size_t wanted_bytes) KVILT_REQUIRES(maintainer_lock)
+    [[KVILT_COLD]] Result<void> merge_until(std::size_t wanted_bytes) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
         for (bool has_planned = false;; has_planned = true) {
             if (auto flushed = flush_all(); !may_continue(flushed)) return flushed;
@@ -433,7 +433,7 @@ private:
 
     // Refills the oldest run after purges have thinned it out, if that takes only a few passes. Later merges then
     // replace its records instead of adding to them, and so fit in the headroom.
-    [[gnu::cold]] Result<void> merge_in_parts() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+    [[KVILT_COLD]] Result<void> merge_in_parts() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         for (std::size_t free = measure_space(); free >= table_bytes() / 3; free = measure_space()) {
             const std::size_t part_bytes = free / 9 * 8 > table_bytes() ? free : free / 3;
             job_ = state_.tables->plan_partial_merge(current(), state_.snapshots.list(), part_bytes,
@@ -444,7 +444,7 @@ private:
         return {};
     }
 
-    [[gnu::cold]] Result<void> flush_and_purge(Writer<P>& writer, std::optional<std::size_t> wanted_bytes)
+    [[KVILT_COLD]] Result<void> flush_and_purge(Writer<P>& writer, std::optional<std::size_t> wanted_bytes)
         KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         abandon();
         Result<void> done = sync_memtables();
@@ -461,7 +461,7 @@ private:
         return done;
     }
 
-    [[gnu::cold]] Result<void> sync_memtables() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+    [[KVILT_COLD]] Result<void> sync_memtables() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         KVILT_TRY(state_.health.check_writable());
         const Sequence published = state_.published.load();
         if (state_.shard_group != nullptr) {
@@ -474,7 +474,7 @@ private:
         return {};
     }
 
-    [[gnu::cold]] Result<void> flush_memtables(Writer<P>& writer) KVILT_REQUIRES(maintainer_lock)
+    [[KVILT_COLD]] Result<void> flush_memtables(Writer<P>& writer) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
         for (bool froze = false;; froze = true) {
             for (std::size_t left = frozen_count(); left > 0; --left) {
@@ -489,7 +489,7 @@ private:
 
     // Purges the oldest runs first, so that the tombstones in newer runs have nothing left to hide when their turn
     // comes. With `wanted_bytes`, it starts with the files that are mostly garbage, and skips those with hardly any.
-    [[gnu::cold]] Result<void> purge_files(std::optional<std::size_t> wanted_bytes) KVILT_REQUIRES(maintainer_lock)
+    [[KVILT_COLD]] Result<void> purge_files(std::optional<std::size_t> wanted_bytes) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
         const auto& in_manifest = state_.manifest().state().range_tombstones;
         const RangeTombstonesPtr erased =
@@ -584,7 +584,7 @@ private:
 
     // A store that keeps headroom has to accept erases on a full disk. It therefore stays writable if the manifest
     // merely had no room for the edit, for example because a cursor keeps the replaced files on disk.
-    [[gnu::cold]] Result<void> edit_failed(Error error, const typename Tables::Prepared& prepared)
+    [[KVILT_COLD]] Result<void> edit_failed(Error error, const typename Tables::Prepared& prepared)
         KVILT_REQUIRES(maintainer_lock) {
         bool stays_writable = error == Errc::full && !state_.manifest().broken();
         if constexpr (P::durable) stays_writable = stays_writable && state_.space.keeps_headroom();

@@ -7,12 +7,11 @@
 #include <kvilt/detail/engine/read/scan.hpp>
 #include <kvilt/detail/engine/space/resume.hpp>
 #include <kvilt/detail/engine/write/writer.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
-#include <cerrno>
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <sched.h>
 
 namespace kvilt::engine {
 
@@ -101,7 +100,7 @@ public:
     // this work in slices, but a short-lived process exits before they complete. Errors are reported like those of a
     // slice.
     // docs/decisions/0053-short-runs-continue-the-wal.md
-    [[gnu::cold]] void catch_up() {
+    [[KVILT_COLD]] void catch_up() {
         if constexpr (P::on_disk) {
             if (!state_.health.healthy()) return;
             const detail::MutexLock lock(state_.maintainer);
@@ -159,7 +158,7 @@ public:
 
     // Stalls a writer that found the device full. Frees the segments that are already cleaned, or else cleans every
     // segment.
-    [[gnu::noinline, gnu::cold]] Result<void> wait_for_room()
+    [[KVILT_NOINLINE, KVILT_COLD]] Result<void> wait_for_room()
         requires(!P::tables)
     {
         if (state_.gate.wait_if_turned_away()) return {};
@@ -202,12 +201,12 @@ public:
     }
 
     // Must be called after each commit.
-    [[gnu::always_inline]] void after_commit(std::size_t bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+    [[KVILT_ALWAYS_INLINE]] void after_commit(std::size_t bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if constexpr (P::on_disk)
             if (due(bytes)) [[unlikely]]
                 start_due_work(bytes);
     }
-    [[gnu::noinline]] void start_due_work([[maybe_unused]] std::size_t bytes)
+    [[KVILT_NOINLINE]] void start_due_work([[maybe_unused]] std::size_t bytes)
         KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if constexpr (P::on_disk) {
             if constexpr (has_worker) {
@@ -228,7 +227,7 @@ public:
 
     // Must be called after each read, while its epoch is still pinned. Wakes the worker every reads_between_checks_
     // reads, so that it can consider a read-triggered compaction.
-    [[gnu::always_inline]] void after_read(const typename Epochs<typename P::Threads>::Pin& pin) const {
+    [[KVILT_ALWAYS_INLINE]] void after_read(const typename Epochs<typename P::Threads>::Pin& pin) const {
         if constexpr (counts_reads<P>)
             if (reads_between_checks_ != 0 && pin.once_every(reads_between_checks_)) [[unlikely]]
                 wake();
@@ -251,7 +250,7 @@ private:
 
     // Maintenance is due once per `quantum_bytes` written, and whenever something is waiting to be flushed or freed.
     // Concurrent updates to the byte count may be lost, which is harmless and cheaper than counting exactly.
-    [[gnu::always_inline]] bool due(std::size_t bytes) {
+    [[KVILT_ALWAYS_INLINE]] bool due(std::size_t bytes) {
         const std::size_t owed = owed_bytes_.load(std::memory_order_relaxed) + bytes;
         if (owed < quantum_bytes) [[likely]] {
             owed_bytes_.store(owed, std::memory_order_relaxed);
@@ -262,7 +261,7 @@ private:
         return true;
     }
 
-    [[gnu::noinline, gnu::cold]] Result<void> wait_for_space() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+    [[KVILT_NOINLINE, KVILT_COLD]] Result<void> wait_for_space() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::device_full);
         detail::UniqueLock lock(state_.maintainer);
         detail::UniqueLock writing(state_.writer);
@@ -477,7 +476,7 @@ private:
 
     // Returns whether the worker has started. Any thread may call this, so worker_ must not be read until
     // worker_deferred_ is false.
-    [[gnu::noinline]] bool start_deferred_worker() noexcept {
+    [[KVILT_NOINLINE]] bool start_deferred_worker() noexcept {
         const detail::MutexLock lock(error_mutex_);
         KVILT_TRY_BLOCK {
             if (!worker_deferred_.load()) return true;
@@ -486,12 +485,12 @@ private:
             else
                 last_error_ = std::move(started).error();
         }
-        KVILT_CATCH(...) { last_error_ = Error{Errc::io, ENOMEM, "start a background thread"}; }
+        KVILT_CATCH(...) { last_error_ = Error{Errc::io, detail::os::no_memory, "start a background thread"}; }
         return !worker_deferred_.load();
     }
 
     // See invariant 8.
-    [[gnu::cold, gnu::noinline]] void work_without_worker() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+    [[KVILT_COLD, KVILT_NOINLINE]] void work_without_worker() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if (State<P>::must_not_wait()) return;
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::maintenance);
         if (const auto more = slice(slice_for_debt()); !more) record_result(more);
@@ -507,7 +506,7 @@ private:
     void work() {
         const std::size_t calls_before = wake_calls_.load();
         for (;;) {
-            while (state_.maintainer.has_waiters()) ::sched_yield();
+            while (state_.maintainer.has_waiters()) detail::os::yield();
             if constexpr (P::durable) {
                 state_.log->remove_freed();
                 state_.log->prepare_ahead(may_grow());
@@ -543,7 +542,7 @@ private:
                 if (compact_if_writes_paused()) return true;
             }
             for (Result<bool> more = true; more && *more;) {
-                while (state_.maintainer.has_waiters()) ::sched_yield();
+                while (state_.maintainer.has_waiters()) detail::os::yield();
                 if (stopping_.load() || wake_calls_.load() != calls_before) return false;
                 if (owed_bytes_.load(std::memory_order_relaxed) != owed_before) return false;
                 const detail::MutexLock lock(state_.maintainer);
@@ -592,7 +591,7 @@ private:
 
     State<P>& state_;
     Writer<P>& writer_;
-    [[no_unique_address]] typename MaintainerOf<P>::type maintainer_;
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename MaintainerOf<P>::type maintainer_;
     std::uint64_t reads_between_checks_ = 0; // 0: reads are not counted
     std::unique_ptr<Worker> worker_{};
     std::unique_ptr<Worker> timer_{}; // with Sync::interval
@@ -607,7 +606,7 @@ private:
     typename P::Threads::template Atomic<bool> stopping_{false};
     typename P::Threads::template Atomic<bool> worker_deferred_{false};
     // Also serializes start_deferred_worker().
-    [[no_unique_address]] mutable detail::CheckedMutex<typename P::Threads::Mutex> error_mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable detail::CheckedMutex<typename P::Threads::Mutex> error_mutex_{};
     std::optional<Error> last_error_ KVILT_GUARDED_BY(error_mutex_){};
 };
 

@@ -42,11 +42,11 @@ public:
 
     // Returns true if a reader would see a value when `cell` is the newest version of a key. The first overload reads
     // at the current time, and the second at a snapshot.
-    [[gnu::always_inline]] bool shows(const Cell& cell) const {
+    [[KVILT_ALWAYS_INLINE]] bool shows(const Cell& cell) const {
         if (cell.kind != Kind::put) return false;
         return cell.stamp.empty() || DeadlineStamp::read(cell) > now();
     }
-    [[gnu::always_inline]] static bool shows(const Cell& cell, const Mark& at) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell, const Mark& at) noexcept {
         if (cell.kind != Kind::put) return false;
         const Deadline deadline = DeadlineStamp::read(cell);
         if (deadline <= at.now) return false;
@@ -131,7 +131,7 @@ public:
 
 private:
     std::shared_ptr<ExpiryClock<Threads>> clock_{};
-    [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex> times_mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable detail::CheckedMutex<typename Threads::Mutex> times_mutex_{};
     std::vector<Deadline> times_ KVILT_GUARDED_BY(times_mutex_){}; // the times of all registered snapshots, sorted
 };
 

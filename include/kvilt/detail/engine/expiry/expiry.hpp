@@ -11,7 +11,6 @@
 #include <kvilt/detail/engine/gc/cleaning_sizes.hpp>
 
 #include <algorithm>
-#include <cerrno>
 #include <memory>
 #include <string>
 #include <utility>
@@ -189,7 +188,7 @@ private:
     State<P>& state_;
     Writer<P>& writer_;
     MaintenanceScheduler<P>& maintenance_;
-    [[no_unique_address]] typename SweeperOf<P>::type sweeper_{state_, writer_.cleaner()};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename SweeperOf<P>::type sweeper_{state_, writer_.cleaner()};
     typename P::Threads::template Atomic<std::size_t> owed_bytes_{0};
     std::unique_ptr<Worker> timer_{}; // destroyed first
 };

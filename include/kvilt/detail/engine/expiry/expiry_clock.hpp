@@ -31,7 +31,7 @@ namespace kvilt::engine {
 template <ThreadsTag Threads>
 class ExpiryClock {
 public:
-    static constexpr const char* file_name = "/CLOCK";
+    static constexpr const char* file_name = "CLOCK";
     // How far the persisted time runs ahead. After a power loss, records may expire early by up to this amount.
     static constexpr Deadline ahead_us = 10'000'000;
 
@@ -43,7 +43,7 @@ public:
 
     // Starts the clock from the persisted time, if there is one.
     Result<void> open(FileSystem& files, const std::string& directory, bool read_only) {
-        auto file = files.open(directory + file_name, read_only ? OpenMode::read : OpenMode::write);
+        auto file = files.open(detail::join_path(directory, file_name), read_only ? OpenMode::read : OpenMode::write);
         if (!file && file.error() != Errc::not_found) return std::unexpected(std::move(file).error());
         if (file) {
             KVILT_TRY_ASSIGN(stored, read(**file, directory));
@@ -51,10 +51,12 @@ public:
             boot_id_ = clock_->boot_id();
             if (stored.boot_id != 0 && stored.boot_id == boot_id_) resume_from(stored);
             if (stored.shift.us != 0) resume_shift(stored.shift);
-            if (!read_only && (*file)->has_other_links())
-                KVILT_TRY(create_file(files, directory)); // a hard-linked copy of the store needs its own file
-            else if (!read_only)
+            if (!read_only && (*file)->has_other_links()) { // a hard-linked copy of the store needs its own file
+                file->reset();                              // Windows may refuse to replace an open file
+                KVILT_TRY(create_file(files, directory));
+            } else if (!read_only) {
                 file_ = std::move(*file);
+            }
         } else if (!read_only) {
             KVILT_TRY(create_file(files, directory)); // the file was deleted
         }
@@ -65,6 +67,7 @@ public:
     // Creates the CLOCK file and makes it durable.
     Result<void> create_file(FileSystem& files, const std::string& directory) {
         const detail::MutexLock lock(mutex_);
+        file_.reset(); // left by an attempt that failed later; Windows may refuse to replace an open file
         KVILT_TRY_ASSIGN(file, write_new_file(files, directory, {.time = stored_.time, .shift = sample()}));
         file_ = std::move(file);
         boot_id_ = clock_->boot_id();
@@ -160,7 +163,7 @@ private:
         return exact_;
     }
 
-    [[gnu::noinline]] Deadline advance() {
+    [[KVILT_NOINLINE]] Deadline advance() {
         const detail::MutexLock lock(mutex_);
         read_clocks();
         const Deadline bound = stored_.at_boot + ticks_;
@@ -229,12 +232,13 @@ private:
         }
         if (latest.time != 0) return latest;
         return failure(Errc::corruption, "open store",
-                       directory + file_name + " is damaged; if the system clock is correct, remove this file");
+                       detail::join_path(directory, file_name) +
+                           " is damaged; if the system clock is correct, remove this file");
     }
 
     static Result<std::unique_ptr<File>> write_new_file(FileSystem& files, const std::string& directory,
                                                         Stored stored) {
-        const std::string path = directory + file_name;
+        const std::string path = detail::join_path(directory, file_name);
         KVILT_TRY(detail::check_replaceable(files, path));
         std::string temporary = path + ".new";
         KVILT_TRY_ASSIGN(file, detail::create_temporary(files, temporary));
@@ -249,7 +253,7 @@ private:
     typename Threads::template Atomic<Deadline> last_{0};
     typename Threads::template Atomic<Deadline> shift_{0}; // changes under mutex_
     // Guards the fields below once the clock has started. open() and start() run before that, without the lock.
-    [[no_unique_address]] mutable detail::CheckedMutex<typename Threads::Mutex> mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable detail::CheckedMutex<typename Threads::Mutex> mutex_{};
     Deadline exact_ = 0;
     std::uint64_t ticks_; // the monotonic time that corresponds to exact_
     Stored stored_{};

@@ -22,6 +22,7 @@
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
 #include <kvilt/detail/engine/state.hpp>
 #include <kvilt/detail/engine/write/version_chains.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 #include <algorithm>
 #include <array>
@@ -55,7 +56,7 @@ public:
 
     // Does any cleaning that is due, then makes room for a frame with a body of `body_bytes`. If `grows` is set, the
     // frame must fit in the memory budget.
-    [[gnu::always_inline]] Result<void> make_room(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_ALWAYS_INLINE]] Result<void> make_room(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
         appended_bytes_ += body_bytes;
         if (appended_bytes_ < check_bytes && fits(body_bytes)) [[likely]]
             return {};
@@ -143,7 +144,7 @@ public:
 
     // Removes a published tombstone from the index, because there a missing entry has the same effect. The tombstone
     // stays in the log until all older segments have been freed.
-    [[gnu::noinline]] void drop_tombstone(LogRecord& tombstone) noexcept KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE]] void drop_tombstone(LogRecord& tombstone) noexcept KVILT_REQUIRES(writer_lock) {
         if (is_newest(tombstone)) // otherwise the same batch rewrote the key
             state_.active->index.erase(&tombstone);
     }
@@ -200,7 +201,7 @@ public:
     // Handles an `error` from make_room(). Returns false if the write is worth retrying because space can still be
     // freed: by release(), or by clean_all(), which a put runs only if there is much garbage. Otherwise returns the
     // error.
-    [[gnu::noinline, gnu::cold]] Result<bool> handle_no_room(Error error, bool grows) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE, KVILT_COLD]] Result<bool> handle_no_room(Error error, bool grows) KVILT_REQUIRES(writer_lock) {
         if (!P::durable || error != Errc::full) return std::unexpected(std::move(error));
         if (grows) sweep_ranges(~std::size_t{0});
         const bool is_worthwhile = !grows || (sizes_.check_budget() && sizes_.has_much_garbage());
@@ -213,7 +214,8 @@ private:
         return order_.can_reclaim(state_.published.load(), *state_.log);
     }
 
-    [[gnu::noinline]] Result<void> clean_and_make_room(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE]] Result<void> clean_and_make_room(std::size_t body_bytes, bool grows)
+        KVILT_REQUIRES(writer_lock) {
         if (appended_bytes_ >= check_bytes) {
             sweep_ranges(512);
             const std::size_t bytes = std::exchange(appended_bytes_, 0);
@@ -338,7 +340,7 @@ private:
         ReservedSpace::remove_spares(*state_.log);
         const std::size_t needed = released + std::max(body_bytes, sizes_.segment_bytes());
         if (state_.disk.free_bytes().value_or(needed) >= needed) return {};
-        return failure(Errc::full, "write", state_.disk.directory + ": free some disk space", ENOSPC);
+        return failure(Errc::full, "write", state_.disk.directory + ": free some disk space", detail::os::no_space);
     }
 
     bool choose_victim() KVILT_REQUIRES(writer_lock) {
@@ -519,7 +521,7 @@ private:
     State<P>& state_;
     VersionChains<P>& chains_;
     CleaningSizes<P> sizes_{state_};
-    [[no_unique_address]] RangeSweeper<P> sweeper_{state_, chains_};
+    [[KVILT_NO_UNIQUE_ADDRESS]] RangeSweeper<P> sweeper_{state_, chains_};
     std::size_t appended_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;  // since the last check against sizes_.limit()
     LogCursor cursor_ KVILT_GUARDED_BY(writer_lock){};              // position in the victim; segment 0 means none
     std::uint32_t verified_from_ KVILT_GUARDED_BY(writer_lock) = 0; // the start of a frame at or before cursor_

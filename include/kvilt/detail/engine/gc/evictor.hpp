@@ -22,7 +22,6 @@
 #include <algorithm>
 #include <array>
 #include <bit>
-#include <ctime>
 #include <span>
 #include <string>
 #include <vector>
@@ -35,7 +34,7 @@ class Evictor {
 public:
     Evictor(State<P>& state, VersionChains<P>& chains) : state_(state), chains_(chains) {}
 
-    [[gnu::always_inline]] Result<void> make_room(std::size_t body_bytes, bool) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_ALWAYS_INLINE]] Result<void> make_room(std::size_t body_bytes, bool) KVILT_REQUIRES(writer_lock) {
         appended_bytes_ += body_bytes;
         if (appended_bytes_ < check_bytes && fits(body_bytes) &&
             index().bytes_needed(batch_bytes_for(body_bytes)) <= index_bytes_max_) [[likely]]
@@ -73,7 +72,7 @@ public:
         return evict_and_make_room(body_bytes);
     }
 
-    [[gnu::noinline]] void drop_tombstone(LogRecord& tombstone) noexcept KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE]] void drop_tombstone(LogRecord& tombstone) noexcept KVILT_REQUIRES(writer_lock) {
         if (is_newest(tombstone)) index().erase(&tombstone);
     }
 
@@ -154,7 +153,7 @@ private:
         index_bytes_max_ = 0; // the log may grow, so writes take the slow path until evict_and_make_room() succeeds
     }
 
-    [[gnu::noinline]] Result<void> evict_and_make_room(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE]] Result<void> evict_and_make_room(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if (segment_bytes_for(body_bytes) > budget())
             return failure(Errc::full, "write",
                            "a record of " + std::to_string(body_bytes) + " bytes does not fit in a cache of " +
@@ -357,7 +356,7 @@ private:
             if (state_.epochs.pinned_by_this_thread()) break;
             reader_is_slow_ = attempt == spins + sleeps;
             if constexpr (P::Threads::many)
-                if (const std::timespec pause{0, 50'000}; attempt >= spins) ::nanosleep(&pause, nullptr);
+                if (attempt >= spins) kvilt::detail::os::pause_ns(50'000);
         }
         state_.log->pool_segments(segment_bytes_, free_bytes() - std::min(free_bytes(), bytes));
     }

@@ -15,7 +15,6 @@
 #include <array>
 #include <chrono>
 #include <memory>
-#include <sched.h>
 #include <string>
 #include <utility>
 #include <vector>
@@ -106,7 +105,7 @@ public:
             stopped_ = true;
             if (!delivering_ || in_hook()) return;
             lock.unlock();
-            ::sched_yield();
+            detail::os::yield();
         }
     }
 
@@ -273,7 +272,7 @@ public:
     }
 
 private:
-    [[gnu::noinline]] void record() const noexcept {
+    [[KVILT_NOINLINE]] void record() const noexcept {
         const std::uint64_t us = shared().now_us() - begin_us_;
         shared().count_wait(cause_, us);
         shared().sampler().note_wait(begin_ns_);
@@ -332,7 +331,7 @@ private:
         std::uint64_t time_us;
     };
     const Monitor* monitor_ = nullptr;
-    [[no_unique_address]] mutable detail::CheckedMutex<typename Monitor::Mutex> mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable detail::CheckedMutex<typename Monitor::Mutex> mutex_{};
     std::vector<Begun> begun_ KVILT_GUARDED_BY(mutex_){}; // oldest first
 };
 

@@ -31,7 +31,7 @@ public:
 
 private:
     template <kvilt::detail::Direction direction>
-    [[gnu::always_inline]] bool step() {
+    [[KVILT_ALWAYS_INLINE]] bool step() {
         if constexpr (!is_optional)
             return timed_step<direction>();
         else if (monitor_ == nullptr) [[likely]]
@@ -40,11 +40,11 @@ private:
             return timed_step_out_of_line<direction>();
     }
     template <kvilt::detail::Direction direction>
-    [[gnu::noinline]] bool timed_step_out_of_line() {
+    [[KVILT_NOINLINE]] bool timed_step_out_of_line() {
         return timed_step<direction>();
     }
     template <kvilt::detail::Direction direction>
-    [[gnu::always_inline]] bool timed_step() {
+    [[KVILT_ALWAYS_INLINE]] bool timed_step() {
         typename Monitor::Timer timer(monitor_->sampler(), std::exchange(call_, StoreCall::scan_step));
         const bool more = kvilt::detail::step<Cursor>(*this, direction);
         const bool waited = timer.finish();
@@ -120,7 +120,7 @@ public:
     // ---- timed calls
 
     template <class Condition, class Options = PutOptions, std::same_as<kvilt::detail::Fence>... Fences>
-    [[gnu::always_inline]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
+    [[KVILT_ALWAYS_INLINE]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
           const Fences&... fences) {
         if constexpr (!is_optional)
@@ -247,7 +247,7 @@ public:
     }
 
     template <class Act>
-    [[gnu::always_inline]] auto timed(StoreCall call, Act&& act) const -> decltype(act()) {
+    [[KVILT_ALWAYS_INLINE]] auto timed(StoreCall call, Act&& act) const -> decltype(act()) {
         if (!is_on()) return act();
         typename Monitor::Timer timer(monitor().sampler(), call);
         auto result = act();
@@ -259,8 +259,8 @@ public:
 
 private:
     template <class Condition, class... Rest>
-    [[gnu::always_inline]] auto timed_write(Bytes key, std::optional<Bytes> value, const Condition& condition,
-                                            const Rest&... rest) {
+    [[KVILT_ALWAYS_INLINE]] auto timed_write(Bytes key, std::optional<Bytes> value, const Condition& condition,
+                                             const Rest&... rest) {
         const StoreCall unconditional = value ? StoreCall::put : StoreCall::erase;
         return timed(std::same_as<Condition, Always> ? unconditional : StoreCall::compare_and_set,
                      [&] { return local_->write(key, value, condition, rest...); });
@@ -269,11 +269,11 @@ private:
     // With an optional monitor, write() and read() leave the timing to these functions, which take their arguments by
     // value. If a closure referred to the arguments, they would have to be in memory even while the monitor is off.
     template <class... Rest>
-    [[gnu::noinline]] auto write_out_of_line(Bytes key, std::optional<Bytes> value, const Rest&... rest) {
+    [[KVILT_NOINLINE]] auto write_out_of_line(Bytes key, std::optional<Bytes> value, const Rest&... rest) {
         return timed_write(key, value, rest...);
     }
     template <class Use>
-    [[gnu::noinline]] Result<bool> read_out_of_line(Bytes key, ReadAt<ReadPoint> at, Use use) const {
+    [[KVILT_NOINLINE]] Result<bool> read_out_of_line(Bytes key, ReadAt<ReadPoint> at, Use use) const {
         return timed(StoreCall::get, [&] { return local_->read(key, at, std::forward<Use>(use)); });
     }
 
@@ -288,7 +288,7 @@ private:
         report(result ? nullptr : &result.error());
         return result;
     }
-    [[gnu::noinline, gnu::cold]] void report(const Error* error) const {
+    [[KVILT_NOINLINE, KVILT_COLD]] void report(const Error* error) const {
         if (!is_on()) return;
         if (error != nullptr) monitor().count_error(error->code);
         for_each_engine([](auto& engine) { engine.state().monitor.check_health(engine.state()); });

@@ -78,7 +78,7 @@ public:
 
     // Records that a reader at `now` found no key in [from, to). The sequence in `now` must be the store's newest. The
     // caller holds the writer lock.
-    [[gnu::noinline]] void extend(const std::string& from, const std::string& to, const Moment& now) {
+    [[KVILT_NOINLINE]] void extend(const std::string& from, const std::string& to, const Moment& now) {
         const detail::MutexLock lock(mutex_);
         const Place first = first_ending_above(from);
         Place past_last = first;
@@ -191,7 +191,7 @@ private:
     // Every put searches the ranges, so they are thinned out once no scan uses them. The few that were used last stay
     // much longer, because a queue is often idle while other keys are written. By the time that they go, compactions
     // have normally removed their tombstones.
-    [[gnu::noinline]] void drop_unused() noexcept KVILT_REQUIRES(mutex_) {
+    [[KVILT_NOINLINE]] void drop_unused() noexcept KVILT_REQUIRES(mutex_) {
         constexpr std::size_t kept_max = 64;
         if (puts_ - last_skip_at_ < ranges_max) return;
         for (std::uint64_t age_max = 1024 * ranges_max;; age_max /= 2) {
@@ -211,11 +211,11 @@ private:
         return range != ranges_.end() && range->first <= key ? range : ranges_.end();
     }
 
-    [[gnu::noinline]] void insert(std::string from, End end) KVILT_REQUIRES(mutex_) {
+    [[KVILT_NOINLINE]] void insert(std::string from, End end) KVILT_REQUIRES(mutex_) {
         ranges_.emplace(std::move(from), std::move(end));
     }
 
-    [[gnu::noinline]] void split(Place range, Bytes key) KVILT_REQUIRES(mutex_) {
+    [[KVILT_NOINLINE]] void split(Place range, Bytes key) KVILT_REQUIRES(mutex_) {
         std::string next = after(key);
         if (next < range->second.to) insert(std::move(next), range->second);
         if (range->first == key)
@@ -242,7 +242,7 @@ private:
 
     // Records [from, to) as empty. Existing ranges are kept and only the gaps between them are filled, because an
     // existing range may also be valid for readers older than `since`.
-    [[gnu::noinline]] void add(std::string from, const std::string& to, const Moment& since) KVILT_REQUIRES(mutex_) {
+    [[KVILT_NOINLINE]] void add(std::string from, const std::string& to, const Moment& since) KVILT_REQUIRES(mutex_) {
         if (ranges_.size() >= ranges_max) ranges_.clear();
         for (auto next = first_ending_above(from); from < to; ++next) {
             const bool last = next == ranges_.end() || next->first >= to;

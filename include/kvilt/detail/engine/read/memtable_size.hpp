@@ -53,7 +53,7 @@ private:
         return child;
     }
 
-    [[gnu::noinline]] std::uint64_t estimate(const Range& range, std::size_t paths, std::size_t depth) {
+    [[KVILT_NOINLINE]] std::uint64_t estimate(const Range& range, std::size_t paths, std::size_t depth) {
         cursor_.seek(range.from);
         if (!is_in(range)) return 0;
         const Bytes first = cursor_.record()->key();

@@ -64,7 +64,7 @@ public:
     const std::map<Place, std::vector<Range>>& ranges() const noexcept { return ranges_; }
 
 private:
-    [[gnu::noinline]] KVILT_DECL bool overlaps(const LogRecord& range_tombstone) const;
+    [[KVILT_NOINLINE]] KVILT_DECL bool overlaps(const LogRecord& range_tombstone) const;
 
     // Sorts the ranges and merges any that overlap or touch.
     KVILT_DECL static void unite(std::vector<Range>& ranges);

@@ -9,7 +9,7 @@ KVILT_DECL void ReadSet::sort() {
     for (auto& [place, ranges] : ranges_) unite(ranges);
 }
 
-// Has KVILT_DECL only on its declaration, because g++ warns if `inline` follows [[gnu::noinline]].
+// Has KVILT_DECL only on its declaration, because g++ warns if `inline` follows [[KVILT_NOINLINE]].
 bool ReadSet::overlaps(const LogRecord& range_tombstone) const {
     const RangeTombstone erased(range_tombstone);
     if (sorted_keys_.size() != keys_.size()) {

@@ -100,14 +100,14 @@ private:
     using Heads = std::array<const LogRecord*, interleaved_lookups_max>;
 
     // Returns the range tombstones of a log-only store.
-    [[gnu::always_inline]] const RangeTombstonesPtr* range_tombstones() const noexcept {
+    [[KVILT_ALWAYS_INLINE]] const RangeTombstonesPtr* range_tombstones() const noexcept {
         if constexpr (P::erases_ranges)
             return state_.range_tombstones();
         else
             return nullptr;
     }
-    [[gnu::noinline, gnu::cold]] static bool hides(const RangeTombstonesPtr& erased, const LogRecord& record,
-                                                   Sequence at) noexcept {
+    [[KVILT_NOINLINE, KVILT_COLD]] static bool hides(const RangeTombstonesPtr& erased, const LogRecord& record,
+                                                     Sequence at) noexcept {
         return erased->hides(record.key(), record.sequence(), at);
     }
     bool hides(const RangeTombstonesPtr& erased, const LogRecord& record) const noexcept {
@@ -148,7 +148,7 @@ private:
 
     // Returns true if a published range tombstone hides `record`. The sequence must be checked, because a tombstone is
     // added to the view before it is published.
-    [[gnu::always_inline]] bool hides(const SuperVersion<P>& view, const LogRecord& record) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool hides(const SuperVersion<P>& view, const LogRecord& record) const noexcept {
         if (view.range_tombstones == nullptr) [[likely]]
             return false;
         return view.hides(record, state_.published.load(std::memory_order_acquire));
@@ -157,7 +157,7 @@ private:
     // Returns the newest published record of `key`. That is the head of the version chain or, if the head is not
     // published yet, the version before it. The writer may unlink that earlier version as soon as it publishes the
     // head. So after following the link, we confirm that the head is still unpublished, and retry if it is not.
-    [[gnu::always_inline]] const LogRecord* newest_in(const MemTableInstance<P>& memtable, Bytes key) const {
+    [[KVILT_ALWAYS_INLINE]] const LogRecord* newest_in(const MemTableInstance<P>& memtable, Bytes key) const {
         for (;;) {
             const LogRecord* head = memtable.index.find(key);
             if (head == nullptr) return nullptr;
@@ -172,8 +172,8 @@ private:
     // The caller loads `view` before this function loads `published`. The view's SSTables therefore contain no record
     // that is newer than that sequence.
     template <class Use>
-    [[gnu::always_inline]] Result<bool> find_newest_in(const Pin& pin, const SuperVersion<P>& view, Bytes key,
-                                                       Use&& use) const {
+    [[KVILT_ALWAYS_INLINE]] Result<bool> find_newest_in(const Pin& pin, const SuperVersion<P>& view, Bytes key,
+                                                        Use&& use) const {
         const LogRecord* record = newest_in(*view.active, key);
         if (record == nullptr && view.frozen != 0) record = newest_frozen(view, key);
         if (record == nullptr)
@@ -183,7 +183,7 @@ private:
         return true;
     }
 
-    [[gnu::noinline]] const LogRecord* newest_frozen(const SuperVersion<P>& view, Bytes key) const {
+    [[KVILT_NOINLINE]] const LogRecord* newest_frozen(const SuperVersion<P>& view, Bytes key) const {
         const LogRecord* record = nullptr;
         const auto* memtable = view.active;
         while (record == nullptr && (memtable = view.older(memtable)) != nullptr) record = newest_in(*memtable, key);

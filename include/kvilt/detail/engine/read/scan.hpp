@@ -138,7 +138,7 @@ private:
     static constexpr bool may_be_stable = requires(const State<P>& state) { state.tables->has_stable_values(); };
     using Held =
         std::conditional_t<may_be_stable, detail::ViewOrCopy, std::conditional_t<stable_values(), Bytes, std::string>>;
-    [[gnu::always_inline]] void hold(Held& held, Bytes bytes) {
+    [[KVILT_ALWAYS_INLINE]] void hold(Held& held, Bytes bytes) {
         if constexpr (may_be_stable)
             held.assign(bytes, !state_->tables->has_stable_values());
         else
@@ -147,7 +147,7 @@ private:
 
     // Compares the last eight bytes first, because adjacent keys usually share a prefix. Whether their sizes are equal
     // is unpredictable, so the sizes get no branch of their own.
-    [[gnu::always_inline]] static bool keys_equal(Bytes a, Bytes b) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static bool keys_equal(Bytes a, Bytes b) noexcept {
         const auto tail = [](Bytes key) { return coding::load<std::uint64_t>(key.data() + key.size() - 8); };
         if (a.size() >= 8 && b.size() >= 8 && ((a.size() ^ b.size()) | (tail(a) ^ tail(b))) != 0) [[likely]]
             return false;
@@ -272,7 +272,7 @@ private:
 
     // The functions on the forward-step path are force-inlined. Otherwise, a translation unit with several store types
     // would exhaust the compiler's inlining budget.
-    [[gnu::always_inline]] bool advance(Direction direction) {
+    [[KVILT_ALWAYS_INLINE]] bool advance(Direction direction) {
         const auto entered = state_->exclusive_use.enter();
         reads_.step();
         if (direction == Direction::backward) return next_backwards();
@@ -310,17 +310,17 @@ private:
     }
 
     // Moves to the newest visible version of the next key that has one. Returns false at the end.
-    [[gnu::always_inline]] bool load() { return fetch() && find_visible(); }
+    [[KVILT_ALWAYS_INLINE]] bool load() { return fetch() && find_visible(); }
 
     // Points record_ at the merge's current record. Returns false at the end.
-    [[gnu::always_inline]] bool fetch() {
+    [[KVILT_ALWAYS_INLINE]] bool fetch() {
         if (!merge_.valid()) return false;
         record_ = &merge_.record();
         return true;
     }
 
     // The second half of load(): skips records that this scan must not see.
-    [[gnu::always_inline]] bool find_visible() {
+    [[KVILT_ALWAYS_INLINE]] bool find_visible() {
         do {
             if (record_->key.empty() || first_byte(record_->key) >= checked_from_) {
                 if (!range_.before_end(record_->key)) return false;
@@ -337,22 +337,22 @@ private:
         return false;
     }
 
-    [[gnu::always_inline]] bool hides_row(Bytes key) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool hides_row(Bytes key) const noexcept {
         return rows_ != KeySpace::all && is_row_key(key);
     }
 
     // If `key` is a collection row and this scan hides those rows, seeks past all of them and returns true.
-    [[gnu::always_inline]] bool skip_rows(Bytes key) {
+    [[KVILT_ALWAYS_INLINE]] bool skip_rows(Bytes key) {
         if (!hides_row(key)) return false;
         seek_past_rows();
         return true;
     }
-    [[gnu::noinline]] void seek_past_rows() {
+    [[KVILT_NOINLINE]] void seek_past_rows() {
         reverse_ ? merge_.seek_before(row_marker) : merge_.seek(rows_end);
         skipped_ = explored_ = false; // the current run of erased keys ends here
     }
 
-    [[gnu::noinline]] bool skip_erased_keys() {
+    [[KVILT_NOINLINE]] bool skip_erased_keys() {
         std::size_t erased = 0;
         do {
             if (record_ != &hidden_ || erased != 0 || !skip_erased_range()) {
@@ -376,10 +376,10 @@ private:
         return bound.has_value();
     }
 
-    [[gnu::always_inline]] bool shows(const Cell& cell) const noexcept { return state_->snapshots.shows(cell, at_); }
+    [[KVILT_ALWAYS_INLINE]] bool shows(const Cell& cell) const noexcept { return state_->snapshots.shows(cell, at_); }
 
     // Moves past all versions of the current key, and returns the result of fetch().
-    [[gnu::always_inline]] bool skip_key() {
+    [[KVILT_ALWAYS_INLINE]] bool skip_key() {
         Bytes key;
         do {
             key = record_->key; // survives one step
@@ -405,21 +405,21 @@ private:
     }
 
     // Whether a reverse scan returns the record unless its key has a newer version. May be false although it does.
-    [[gnu::always_inline]] bool is_plain(const Record& record) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool is_plain(const Record& record) const noexcept {
         return record.sequence <= at_ && shows(record.cell) && erased_ == nullptr &&
                (range_.from.empty() || record.key >= range_.from) && !hides_row(record.key);
     }
 
     bool is_at_saved_key() const { return merge_.valid() && keys_equal(merge_.record().key, key_); }
 
-    [[gnu::always_inline]] void save(const Record& record) {
+    [[KVILT_ALWAYS_INLINE]] void save(const Record& record) {
         hold(value_, record.cell.value);
         reverse_source_ = record.cell.stamp.data();
         if constexpr (P::Conflict::stamp_bytes != 0 || P::expires) hold(stamp_, record.cell.stamp);
     }
 
     // The general case of next_backwards(). `is_saved` tells whether a live version of key_ has just been saved.
-    [[gnu::noinline]] bool search_backwards(bool is_saved) {
+    [[KVILT_NOINLINE]] bool search_backwards(bool is_saved) {
         for (std::size_t erased = 0; is_saved || merge_.valid(); count_erased(erased)) {
             bool live = std::exchange(is_saved, false);
             if (!live) {
@@ -455,7 +455,7 @@ private:
     // Called after the scan has met many consecutive erased keys. Seeks past the empty range that contains them. The
     // function first explores ahead to find such a range if none is known here, or if skipping the previous range only
     // led to more erased keys. docs/decisions/0025-scans-skip-empty-ranges.md
-    [[gnu::noinline]] void skip(bool first) {
+    [[KVILT_NOINLINE]] void skip(bool first) {
         if (first) skipped_ = explored_ = false;
         if (!merge_.valid()) return;
         const std::string here(merge_.record().key);
@@ -493,7 +493,7 @@ private:
     const SuperVersion<P>* view_ = nullptr;
     Registration snapshot_;
     RangeTombstonesPtr erased_{};
-    [[no_unique_address]] std::conditional_t<counts_reads<P>, ReadCounter, NoReadCounter> reads_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<counts_reads<P>, ReadCounter, NoReadCounter> reads_{};
     Mark at_{};
     Range range_;
     KeySpace rows_;

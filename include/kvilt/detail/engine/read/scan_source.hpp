@@ -10,7 +10,7 @@ namespace kvilt::engine {
 
 // Returns the version of a key that a reader at `at` sees or, if there is none, the newest one, which Scan then skips.
 // A source must not skip that key itself: it does not know where the scan ends, and might pass any number of new keys.
-[[gnu::always_inline]] inline const LogRecord* version_for_scan(const LogRecord& newest, Sequence at) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline const LogRecord* version_for_scan(const LogRecord& newest, Sequence at) noexcept {
     const LogRecord* const seen = newest.visible(at);
     return seen != nullptr ? seen : &newest;
 }
@@ -147,7 +147,7 @@ public:
     void seek_first() {
         move([](auto& cursor) { cursor.seek_first(); });
     }
-    [[gnu::always_inline]] void next() {
+    [[KVILT_ALWAYS_INLINE]] void next() {
         if (memtable_) return next_in_memtable();
         run_.next();
         remember(run_);
@@ -169,7 +169,7 @@ public:
 
 private:
     template <class Move>
-    [[gnu::always_inline]] void move(Move step) {
+    [[KVILT_ALWAYS_INLINE]] void move(Move step) {
         if (memtable_) {
             step(*memtable_);
             remember(*memtable_);
@@ -178,12 +178,12 @@ private:
             remember(run_);
         }
     }
-    [[gnu::noinline]] void next_in_memtable() {
+    [[KVILT_NOINLINE]] void next_in_memtable() {
         memtable_->next();
         remember(*memtable_);
     }
     template <class Cursor>
-    [[gnu::always_inline]] void remember(const Cursor& cursor) {
+    [[KVILT_ALWAYS_INLINE]] void remember(const Cursor& cursor) {
         record_ = cursor.valid() ? &cursor.record() : nullptr;
     }
 

@@ -46,11 +46,11 @@ public:
     static Moment moment_of(Mark at) noexcept { return {at}; }
 
     // Returns true if a reader would see a value when `cell` is the newest version of a key.
-    [[gnu::always_inline]] static bool shows(const Cell& cell) noexcept { return cell.kind == Kind::put; }
-    [[gnu::always_inline]] static bool shows(const Cell& cell, Mark) noexcept { return shows(cell); }
+    [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell) noexcept { return cell.kind == Kind::put; }
+    [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell, Mark) noexcept { return shows(cell); }
 
     // Returns true if the record acts as a tombstone for every reader that sees it.
-    [[gnu::always_inline]] static bool hides(const LogRecord& record) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static bool hides(const LogRecord& record) noexcept {
         return record.kind() == Kind::tombstone;
     }
 

@@ -81,7 +81,7 @@ public:
     }
 
 private:
-    std::string path(const StoreDirectory& disk) const { return disk.directory + name_; }
+    std::string path(const StoreDirectory& disk) const { return detail::join_path(disk.directory, name_); }
 
     // Switches to the file's second name if `error` says that the user has a file with the first.
     KVILT_DECL bool change_name(const Error& error) noexcept;
@@ -89,7 +89,7 @@ private:
     KVILT_DECL Result<void> resize(std::size_t bytes, const StoreDirectory& disk);
 
     std::atomic<std::size_t> bytes_{0};
-    const char* name_ = "/ballast";
+    const char* name_ = "ballast";
 };
 
 } // namespace kvilt::engine

@@ -44,7 +44,7 @@ KVILT_DECL Result<void> ReservedSpace::rewrite_manifest(const ManifestState& nex
 }
 
 KVILT_DECL bool ReservedSpace::change_name(const Error& error) noexcept {
-    constexpr const char* second = "/KVILT-BALLAST";
+    constexpr const char* second = "KVILT-BALLAST";
     return error == Errc::exists && Bytes(std::exchange(name_, second)) != second;
 }
 

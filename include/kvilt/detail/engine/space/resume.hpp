@@ -9,7 +9,7 @@ namespace kvilt::engine {
 // Writes the manifest, and every segment that may not be durable, to new files. The caller then clears the failure.
 template <class P>
     requires P::durable
-[[gnu::cold]] Result<void> rewrite_log(State<P>& state, Writer<P>& writer) KVILT_REQUIRES(maintainer_lock)
+[[KVILT_COLD]] Result<void> rewrite_log(State<P>& state, Writer<P>& writer) KVILT_REQUIRES(maintainer_lock)
     KVILT_EXCLUDES(writer_lock) {
     Manifest& manifest = state.manifest();
     // A deferred manifest lists the recovered segments as durable, so it has to wait until they are.
@@ -28,7 +28,7 @@ template <class P>
 // Checks that rewrite_log() is safe without an operator and is likely to fit, and releases the reserve for it.
 template <class P>
     requires P::durable
-[[gnu::cold]] Result<void> prepare_to_resume(State<P>& state) KVILT_EXCLUDES(writer_lock) {
+[[KVILT_COLD]] Result<void> prepare_to_resume(State<P>& state) KVILT_EXCLUDES(writer_lock) {
     KVILT_TRY(state.check_present());
     const detail::MutexLock lock(state.writer);
     auto& log = *state.log;
@@ -50,8 +50,8 @@ template <class P>
 // Resumes an engine that a full disk has made read-only, and does nothing to any other. Returns Errc::full if there is
 // still no room.
 template <class P>
-[[gnu::noinline]] Result<void> resume_after_full_disk([[maybe_unused]] State<P>& state,
-                                                      [[maybe_unused]] Writer<P>& writer)
+[[KVILT_NOINLINE]] Result<void> resume_after_full_disk([[maybe_unused]] State<P>& state,
+                                                       [[maybe_unused]] Writer<P>& writer)
     KVILT_EXCLUDES(maintainer_lock, writer_lock) {
     if constexpr (P::durable) {
         if (!state.resumes_by_itself()) return {};

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/space/space_manager.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -73,7 +74,7 @@ KVILT_DECL Result<bool> SpaceManager::handle_full_memtables(Wal& wal, const Usag
     if (state() != SpaceState::exhausted) return false;
     if (!grows && start_segment_for_erase(wal, usage, body_bytes)) return true;
     enter(SpaceState::full);
-    return failure(Errc::full, "flush", disk_.directory + ": free some disk space", ENOSPC);
+    return failure(Errc::full, "flush", disk_.directory + ": free some disk space", detail::os::no_space);
 }
 
 KVILT_DECL Result<void> SpaceManager::start_segment_to_resume(Wal& wal, const Usage& usage) {

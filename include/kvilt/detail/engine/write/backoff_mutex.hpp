@@ -23,7 +23,6 @@
 #include <atomic>
 #include <condition_variable> // provides the clocks, and compiles faster than <chrono>
 #include <cstdint>
-#include <ctime>
 #include <mutex>
 
 namespace kvilt::engine {
@@ -42,18 +41,18 @@ public:
         mutex_.lock();
         advance();
     }
-    [[gnu::always_inline]] bool try_lock() noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool try_lock() noexcept {
         if (!mutex_.try_lock()) return false;
         advance();
         return true;
     }
-    [[gnu::always_inline]] void unlock() noexcept {
+    [[KVILT_ALWAYS_INLINE]] void unlock() noexcept {
         advance();
         mutex_.unlock();
     }
 
     // Returns false only within a NoWait scope, if the owner seems to be waiting for the device.
-    [[nodiscard, gnu::always_inline]] bool lock_with_backoff() {
+    [[nodiscard, KVILT_ALWAYS_INLINE]] bool lock_with_backoff() {
         if (!try_lock()) [[unlikely]]
             if (!lock_contended()) return false;
         previous_commit_ = phase();
@@ -70,10 +69,10 @@ private:
     static constexpr Nanoseconds sleep_min{50'000};
     static constexpr Nanoseconds sleep_max{3'200'000};
 
-    [[gnu::always_inline]] void advance() noexcept { phase_.store(phase() + 1, std::memory_order_relaxed); }
-    [[gnu::always_inline]] std::uint32_t phase() const noexcept { return phase_.load(std::memory_order_relaxed); }
+    [[KVILT_ALWAYS_INLINE]] void advance() noexcept { phase_.store(phase() + 1, std::memory_order_relaxed); }
+    [[KVILT_ALWAYS_INLINE]] std::uint32_t phase() const noexcept { return phase_.load(std::memory_order_relaxed); }
 
-    [[gnu::noinline]] bool lock_contended() {
+    [[KVILT_NOINLINE]] bool lock_contended() {
         const bool busy = phase() - previous_commit_ <= recent_phases;
         if (busy && turn_.load(std::memory_order_relaxed) != &previous_commit_ && back_off()) return true;
         for (const auto end = Clock::now() + spin_max; Clock::now() < end;)
@@ -92,8 +91,7 @@ private:
             if (try_lock_if_idle()) return true;
             if (phase() == before) return false;
             before = phase();
-            const std::timespec time{0, static_cast<long>(pause.count())};
-            ::nanosleep(&time, nullptr);
+            kvilt::detail::os::pause_ns(static_cast<std::uint64_t>(pause.count()));
         }
         turn_.store(&previous_commit_, std::memory_order_relaxed);
         return false;

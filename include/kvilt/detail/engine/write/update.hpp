@@ -31,7 +31,7 @@ public:
         // outcome. The work cannot be split, because the frame size is unknown until the key has been looked up, and
         // the new cell may point to bytes that are valid only during that lookup.
         Outcome outcome;
-        const auto attempt = [&]() __attribute__((always_inline)) KVILT_REQUIRES(writer_lock) -> Result<bool> {
+        const auto attempt = [&]() KVILT_INLINE_LAMBDA KVILT_REQUIRES(writer_lock) -> Result<bool> {
             outcome = {};
             KVILT_TRY(needs_current() ? read_and_append(key, decide, outcome) : append(key, nullptr, decide, outcome));
             return !outcome.blocked;
@@ -91,7 +91,7 @@ private:
     }
 
     template <class Decide>
-    [[gnu::always_inline]] Result<void> append(Bytes key, const Record* current, Decide& decide, Outcome& outcome)
+    [[KVILT_ALWAYS_INLINE]] Result<void> append(Bytes key, const Record* current, Decide& decide, Outcome& outcome)
         KVILT_REQUIRES(writer_lock) {
         Record record{.key = key};
         KVILT_TRY_ASSIGN(wanted, decide(current, record.cell));
@@ -103,7 +103,7 @@ private:
         KVILT_TRY_ASSIGN(ready, engine_.writer().prepare(bytes, grows));
         outcome.blocked = !ready;
         if (!ready) return {};
-        const auto fill = [&](char* at, Sequence first) __attribute__((always_inline)) {
+        const auto fill = [&](char* at, Sequence first) KVILT_INLINE_LAMBDA {
             record.sequence = first;
             LogRecord::write(at, record);
         };

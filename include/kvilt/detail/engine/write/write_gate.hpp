@@ -37,7 +37,7 @@ public:
     using Turn = std::uint64_t;
 
     // Returns true if this thread may write. Otherwise it must release its locks and call wait_if_turned_away().
-    [[gnu::always_inline]] bool admits() {
+    [[KVILT_ALWAYS_INLINE]] bool admits() {
         if constexpr (Threads::many)
             if (closed_.load(std::memory_order_relaxed)) [[unlikely]]
                 return admits_while_closed();
@@ -81,7 +81,7 @@ public:
     }
 
 private:
-    [[gnu::cold, gnu::noinline]] bool admits_while_closed() {
+    [[KVILT_COLD, KVILT_NOINLINE]] bool admits_while_closed() {
         const detail::MutexLock lock(mutex_);
         detail::ThreadState& thread = detail::ThreadState::current();
         thread.turned_away = closed_.load() && owner_ != thread.id;

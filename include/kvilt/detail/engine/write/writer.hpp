@@ -29,7 +29,7 @@ public:
     bool any() const noexcept KVILT_REQUIRES(writer_lock) { return next_ != nullptr; }
 
     // Adds a tombstone to the set for the next publish(), and tells scans to skip its range. Throws std::bad_alloc.
-    [[gnu::noinline]] void stage(const LogRecord& record) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE]] void stage(const LogRecord& record) KVILT_REQUIRES(writer_lock) {
         const RangeTombstonesPtr current = next_ != nullptr ? *tombstones_of(*next_) : published();
         const RangeTombstone added(record);
         const Sequence first_reader = std::min(state_.snapshots.oldest(), state_.published.load());
@@ -47,7 +47,7 @@ public:
 
     // Must be called before the frame's sequence is published. Readers load the sequence first and the tombstones
     // second, so a reader whose sequence includes a tombstone is guaranteed to find it.
-    [[gnu::noinline]] void publish() noexcept KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE]] void publish() noexcept KVILT_REQUIRES(writer_lock) {
         state_.active->has_range_tombstones = true;
         if constexpr (P::tables)
             state_.publish_view(std::move(next_));
@@ -113,7 +113,7 @@ public:
     // must fit in the memory budget. Returns false if there is no room yet, or if another thread's transaction has
     // closed the WriteGate. The caller must then release the writer lock, call MaintenanceScheduler::wait_for_room(),
     // and retry.
-    [[gnu::always_inline]] Result<bool> prepare(std::size_t body_bytes, [[maybe_unused]] bool grows = true)
+    [[KVILT_ALWAYS_INLINE]] Result<bool> prepare(std::size_t body_bytes, [[maybe_unused]] bool grows = true)
         KVILT_REQUIRES(writer_lock) {
         if (!state_.gate.admits()) return false;
         if constexpr (P::tables) {
@@ -140,7 +140,7 @@ public:
         std::size_t count = 0;
 
         // The write path passes a copy to its out-of-line branches, so that the original can stay in registers.
-        [[gnu::always_inline]] Staged copy() const noexcept {
+        [[KVILT_ALWAYS_INLINE]] Staged copy() const noexcept {
             return {{.position = frame.position, .kind = frame.kind, .records = frame.records}, before, count};
         }
     };
@@ -150,8 +150,8 @@ public:
     // batch descriptor, which does not consume one.
     // A frame with a single record may pass the result of the index's prepare_put() as `hash`.
     template <class Fill, class... Hash>
-    [[gnu::always_inline]] Result<LogPosition> append(FrameKind kind, std::size_t body_bytes, std::size_t count,
-                                                      Fill&& fill, Hash... hash) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_ALWAYS_INLINE]] Result<LogPosition> append(FrameKind kind, std::size_t body_bytes, std::size_t count,
+                                                       Fill&& fill, Hash... hash) KVILT_REQUIRES(writer_lock) {
         const Staged staged = stage(kind, body_bytes, count, fill, hash...);
         auto end = commit(staged);
         if (!end) [[unlikely]]
@@ -177,8 +177,8 @@ public:
 
     // stage(), commit() and publish() are the three steps of append(). A cross-shard batch calls them individually.
     template <class Fill, class... Hash>
-    [[gnu::always_inline]] Staged stage(FrameKind kind, std::size_t body_bytes, std::size_t count, Fill&& fill,
-                                        Hash... hash) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_ALWAYS_INLINE]] Staged stage(FrameKind kind, std::size_t body_bytes, std::size_t count, Fill&& fill,
+                                         Hash... hash) KVILT_REQUIRES(writer_lock) {
         const Sequence before = state_.published.load(std::memory_order_relaxed);
         KVILT_ASSERT(!staged_ranges_.any()); // invariant 4
         char* const at = state_.log->begin(body_bytes);
@@ -194,7 +194,7 @@ public:
     }
 
     // Appends the staged frame to the log. On failure, it unstages the frame and makes the store read-only.
-    [[gnu::always_inline]] Result<LogPosition> commit(const Staged& staged) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_ALWAYS_INLINE]] Result<LogPosition> commit(const Staged& staged) KVILT_REQUIRES(writer_lock) {
         KVILT_ASSERT(staged.frame.position == state_.log->end()); // invariant 4
         auto end = state_.log->commit(staged.frame.kind, staged.frame.records.size());
         if (!end) [[unlikely]] {
@@ -205,7 +205,7 @@ public:
     }
 
     // Makes the frame visible to readers.
-    [[gnu::always_inline]] void publish(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
+    [[KVILT_ALWAYS_INLINE]] void publish(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
         KVILT_ASSERT(staged.before == state_.published.load()); // invariant 4
         KVILT_ASSERT(!P::durable || state_.options.read_only ||
                      staged.frame.position < state_.log->end()); // invariant 1
@@ -249,7 +249,7 @@ public:
 
     // Removes an unpublished frame's records from the index, and marks them as rolled back for any reader that has
     // already found one.
-    [[gnu::noinline, gnu::cold]] void unstage(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE, KVILT_COLD]] void unstage(const Staged& staged) noexcept KVILT_REQUIRES(writer_lock) {
         KVILT_ASSERT(staged.before == state_.published.load()); // a published frame cannot be taken back
         auto& index = state_.active->index;
         staged_ranges_.drop();
@@ -384,14 +384,14 @@ private:
     }
 
     // The result of prepare() in a read-only store.
-    [[gnu::noinline, gnu::cold]] Result<bool> refuse() const {
+    [[KVILT_NOINLINE, KVILT_COLD]] Result<bool> refuse() const {
         auto writable = state_.health.check_writable();
         if (writable || state_.resumes_by_itself() || state_.health.healthy()) return false; // it may just have resumed
         return std::unexpected(std::move(writable).error());
     }
 
     // The slow path of prepare() in an LSM store.
-    [[gnu::noinline]] Result<bool> make_room(std::size_t body_bytes, [[maybe_unused]] bool grows)
+    [[KVILT_NOINLINE]] Result<bool> make_room(std::size_t body_bytes, [[maybe_unused]] bool grows)
         KVILT_REQUIRES(writer_lock) {
         const bool full = memtable_full();
         if constexpr (P::durable) {
@@ -448,7 +448,7 @@ private:
         });
     }
 
-    [[gnu::noinline]] void index_all(const Staged& staged) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE]] void index_all(const Staged& staged) KVILT_REQUIRES(writer_lock) {
         // The lambda is unchecked, but does run under the writer lock: the queue calls it only during this function.
         PrefetchQueue records(state_.active->index,
                               [&](LogRecord& record) KVILT_UNCHECKED { index(&record, staged.before); });
@@ -463,7 +463,8 @@ private:
     }
 
     template <class... Hash>
-    [[gnu::always_inline]] void index(LogRecord* record, Sequence published, Hash... hash) KVILT_REQUIRES(writer_lock) {
+    [[KVILT_ALWAYS_INLINE]] void index(LogRecord* record, Sequence published, Hash... hash)
+        KVILT_REQUIRES(writer_lock) {
         if constexpr (P::ordered || P::tables) {
             if (record->kind() != Kind::put) {
                 if constexpr (P::erases_ranges)
@@ -495,7 +496,7 @@ private:
 
     // Like unlink_older_versions(), but used when snapshots exist or have left version copies behind. A tombstone stays
     // in the index while it hides an older version.
-    [[gnu::noinline]] void detach_older_versions(const Frame& frame) noexcept KVILT_REQUIRES(writer_lock) {
+    [[KVILT_NOINLINE]] void detach_older_versions(const Frame& frame) noexcept KVILT_REQUIRES(writer_lock) {
         // The lambda runs under the caller's lock.
         for_each_indexed(frame, [this](LogRecord& record) KVILT_UNCHECKED {
             if (!cleaner_.is_newest(record)) return; // superseded later in this batch
@@ -507,7 +508,7 @@ private:
     State<P>& state_;
     StagedRanges<P> staged_ranges_{state_};
     VersionChains<P> chains_;
-    [[no_unique_address]] Cleaner<P> cleaner_;
+    [[KVILT_NO_UNIQUE_ADDRESS]] Cleaner<P> cleaner_;
 };
 
 } // namespace kvilt::engine

@@ -74,8 +74,8 @@ private:
         if (!range.empty()) gaps.push_back(std::move(range));
     }
 
-    [[gnu::cold]] std::unexpected<Error> too_long(const char* what, std::size_t bytes, std::size_t limit,
-                                                  const char* advice) const {
+    [[KVILT_COLD]] std::unexpected<Error> too_long(const char* what, std::size_t bytes, std::size_t limit,
+                                                   const char* advice) const {
         return failure(Errc::invalid_argument, "check size",
                        std::string(what) + " has " + std::to_string(bytes) + " bytes, but " + std::string(name_) +
                            " allows at most " + std::to_string(limit) + ": " + advice);

@@ -1,6 +1,7 @@
 // The connections to one member of an etcd cluster.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/remote/endpoint.hpp>
 #include <kvilt/detail/remote/etcd/rpc.hpp>
 #include <kvilt/remote/etcd/options.hpp>
@@ -83,7 +84,8 @@ inline Result<std::string> read_pem(const char* option, const std::string& path)
     std::string text;
     std::FILE* const file = std::fopen(path.c_str(), "re");
     if (file == nullptr)
-        return failure(Errc::invalid_option, "open store", std::string(option) + " " + path + " cannot be read", errno);
+        return failure(Errc::invalid_option, "open store", std::string(option) + " " + path + " cannot be read",
+                       kvilt::detail::os::last_error());
     char part[4096];
     for (std::size_t count = 0; (count = std::fread(part, 1, sizeof part, file)) != 0;) text.append(part, count);
     std::fclose(file);

@@ -3,8 +3,8 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
-#include <cerrno>
 #include <grpc/status.h>
 #include <string>
 #include <string_view>
@@ -29,15 +29,17 @@ struct ServerError {
 
 // The errors that a client can cause or fix. The messages are part of etcd's API: its own clients match on them too.
 inline constexpr ServerError server_errors[] = {
-    {"invalid auth token", Outcome::needs_token, Errc::io, "the server rejected this user's token", EACCES},
-    {"revision of auth store is old", Outcome::needs_token, Errc::io, "user permissions are being changed", EACCES},
+    {"invalid auth token", Outcome::needs_token, Errc::io, "the server rejected this user's token",
+     kvilt::detail::os::access_denied},
+    {"revision of auth store is old", Outcome::needs_token, Errc::io, "user permissions are being changed",
+     kvilt::detail::os::access_denied},
     {"user name is empty", Outcome::needs_token, Errc::io,
-     "the servers require a user name and password: set .credentials", EACCES},
+     "the servers require a user name and password: set .credentials", kvilt::detail::os::access_denied},
     {"invalid user ID or password", Outcome::refused, Errc::io,
-     "the servers rejected the user name or password in .credentials", EACCES},
+     "the servers rejected the user name or password in .credentials", kvilt::detail::os::access_denied},
     {"permission denied", Outcome::refused, Errc::io,
      "this user lacks permission: grant its role access to the keys under .prefix (etcdctl role grant-permission)",
-     EACCES},
+     kvilt::detail::os::access_denied},
     {"authentication is not enabled", Outcome::refused, Errc::not_found, "authentication is disabled on the servers"},
     {"required revision has been compacted", Outcome::refused, Errc::gap,
      "etcd has compacted this revision: take a new snapshot, or have the servers retain revisions for longer "
@@ -90,7 +92,8 @@ inline Outcome outcome_of(grpc_status_code status, std::string_view message) {
 }
 
 // Builds the error for a request whose outcome is known.
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> rejection(const char* operation, std::string_view message) {
+[[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> rejection(const char* operation,
+                                                                       std::string_view message) {
     if (const ServerError* const known = find_error(message))
         return failure(known->code, operation, known->advice, known->os_code);
     return failure(Errc::io, operation, "the server rejected the request: " + std::string(message));

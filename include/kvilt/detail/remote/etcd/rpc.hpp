@@ -7,13 +7,13 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/process/process.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/detail/env/os/process_events.hpp>
 
 #include <array>
-#include <cerrno>
 #include <grpc/byte_buffer_reader.h>
 #include <grpc/grpc.h>
 #include <mutex>
-#include <pthread.h>
 #include <string>
 #include <utility>
 
@@ -28,13 +28,13 @@ class RpcLibrary {
 public:
     // Fails with Errc::io and ENOTSUP if this process was forked while gRPC was running.
     static Result<RpcLibrary> start() {
-        static const int registered = register_fork_handlers();
-        if (registered != 0) kvilt::detail::throw_bad_alloc();
+        static const bool registered = register_fork_handlers();
+        if (!registered) kvilt::detail::throw_bad_alloc();
         if (!kvilt::detail::Process::current().inherited_grpc) return RpcLibrary();
         return failure(Errc::io, "open store",
                        "this process was forked while gRPC was running in its parent, and gRPC does not survive "
                        "fork(): fork before the first store on etcd is opened, or call exec() in the child",
-                       ENOTSUP);
+                       kvilt::detail::os::not_supported);
     }
     RpcLibrary(const RpcLibrary&) : RpcLibrary() {}
     RpcLibrary& operator=(const RpcLibrary&) = default;
@@ -49,7 +49,7 @@ private:
         grpc_init();
     }
 
-    static int register_fork_handlers() {
+    static bool register_fork_handlers() {
         // The first call to grpc_is_initialized() may register fork handlers, so it must not happen inside one.
         (void)grpc_is_initialized();
         const auto before = [] {
@@ -60,7 +60,7 @@ private:
             kvilt::detail::Process::current().inherited_grpc = running_at_fork_;
             mutex_.unlock();
         };
-        return ::pthread_atfork(before, [] { mutex_.unlock(); }, in_child);
+        return kvilt::detail::os::at_fork(before, [] { mutex_.unlock(); }, in_child);
     }
 
     static inline constinit std::mutex mutex_{}; // held across fork(), so that gRPC cannot start or stop

@@ -1,6 +1,8 @@
 // One request to PostgreSQL: its time limit, its connection and its retries.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/detail/env/os/scheduling.hpp>
 #include <kvilt/detail/remote/postgres/connector.hpp>
 #include <kvilt/detail/remote/postgres/pool.hpp>
 
@@ -59,8 +61,8 @@ public:
                 break;
             }
             const Error& error = made.error();
-            const bool may_change =
-                is_opening ? error.os_code == ETIMEDOUT : error == Errc::unavailable || error == Errc::read_only;
+            const bool may_change = is_opening ? error.os_code == kvilt::detail::os::timed_out
+                                               : error == Errc::unavailable || error == Errc::read_only;
             if (!may_change) return std::unexpected(error);
             KVILT_TRY(pause(error.subject));
             slot->connection = client_.pool.take_idle(); // the server may have no room for another one
@@ -108,8 +110,7 @@ private:
                            "no primary completed the request within " + std::to_string(client_.call_time_max.count()) +
                                " ms: " + why);
         client_.retries.fetch_add(1, std::memory_order_relaxed);
-        const std::timespec time{0, static_cast<long>(wait.count()) * 1'000};
-        ::nanosleep(&time, nullptr);
+        detail::os::pause_ns(static_cast<std::uint64_t>(wait.count()) * 1'000);
         pause_us_ = std::clamp<std::uint64_t>(2 * pause_us_, 1'000, 250'000);
         return {};
     }

@@ -4,11 +4,11 @@
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/remote/time_limit.hpp>
 
 #include <array>
 #include <bit>
-#include <cerrno>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -136,7 +136,8 @@ public:
             if (state == PGRES_POLLING_FAILED) return refusal();
             while (!wait(state == PGRES_POLLING_READING ? POLLIN : POLLOUT, limit.left_ms()))
                 if (limit.passed())
-                    return failure(Errc::unavailable, "connect", endpoint() + " did not answer", ETIMEDOUT);
+                    return failure(Errc::unavailable, "connect", endpoint() + " did not answer",
+                                   kvilt::detail::os::timed_out);
         }
         PQsetErrorVerbosity(handle_, PQERRORS_DEFAULT);
         if (PQsetnonblocking(handle_, 1) != 0 || PQenterPipelineMode(handle_) != 1) return refusal();
@@ -181,7 +182,8 @@ private:
         const std::string message = one_line(PQerrorMessage(handle_));
         const auto has = [&](const char* state) { return message.contains(std::string(" ") + state + ": "); };
         if (PQconnectionNeedsPassword(handle_) == 1 || has("28P01") || has("28000") || has("42501"))
-            return failure(Errc::io, "connect", "check the user, the password and pg_hba.conf: " + message, EACCES);
+            return failure(Errc::io, "connect", "check the user, the password and pg_hba.conf: " + message,
+                           kvilt::detail::os::access_denied);
         if (has("3D000")) return failure(Errc::not_found, "connect", "create the database first: " + message);
         return failure(Errc::unavailable, "connect", message);
     }

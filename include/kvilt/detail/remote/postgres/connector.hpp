@@ -6,7 +6,8 @@
 //   3. A table that kvilt has not created is never written to.
 #pragma once
 
-#include <kvilt/detail/env/posix_random.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/detail/env/system_random.hpp>
 #include <kvilt/detail/remote/postgres/errors.hpp>
 #include <kvilt/detail/remote/postgres/hosts.hpp>
 #include <kvilt/detail/remote/postgres/statements.hpp>
@@ -22,7 +23,7 @@
 namespace kvilt::remote::postgres {
 
 // Returns a positive int8.
-inline std::uint64_t random_id() { return detail::PosixRandom().next() >> 1 | 1; }
+inline std::uint64_t random_id() { return detail::SystemRandom().next() >> 1 | 1; }
 
 // Thread-safe, once the first connect() has succeeded.
 class Connector {
@@ -52,7 +53,7 @@ public:
             const Error& error = ready.error();
             if (error != Errc::unavailable && error != Errc::read_only && !refusal) refusal = error;
             if (error != Errc::read_only) all.code = Errc::unavailable;
-            if (part.passed()) all.os_code = ETIMEDOUT;
+            if (part.passed()) all.os_code = kvilt::detail::os::timed_out;
             all.subject += (n == 0 ? "" : "; ") + error.subject;
         }
         return std::unexpected(refusal.value_or(all));

@@ -1,9 +1,9 @@
 // Classifies PostgreSQL's errors: whether a request can be retried, and which error the caller gets.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/remote/postgres/connection.hpp>
 
-#include <cerrno>
 #include <string>
 
 namespace kvilt::remote::postgres {
@@ -32,7 +32,7 @@ inline constexpr ServerError server_errors[] = {
     {"42501", Errc::io,
      "this user lacks a permission: GRANT it SELECT, INSERT, UPDATE and DELETE on the store's table and its $commits "
      "table, and CREATE on the schema for the first open()",
-     EACCES},
+     kvilt::detail::os::access_denied},
     {"3F000", Errc::invalid_option, "create the schema of .table first"},
     {"42P01", Errc::io, "the store's table was dropped or renamed"},
     {"26000", Errc::incompatible, pooler_advice},
@@ -48,7 +48,7 @@ inline constexpr ServerError server_errors[] = {
 };
 
 // Builds the error for a script that had no effect. It is Errc::unavailable if a retry may succeed.
-[[gnu::cold, gnu::noinline]] inline std::unexpected<Error> rejection(const char* operation, const Reply& reply) {
+[[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> rejection(const char* operation, const Reply& reply) {
     if (is_transient(reply)) return failure(Errc::unavailable, operation, reply.message);
     for (const ServerError& known : server_errors)
         if (reply.state.starts_with(known.state))

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/env/thread.hpp>
 #include <kvilt/detail/remote/postgres/call.hpp>
 
@@ -36,7 +37,7 @@ public:
         if (thread_) return {};
         return failure(Errc::io, "start a background thread",
                        "raise the limit on threads (TasksMax, pids.max or ulimit -u), or set .sweep_interval to 0",
-                       EAGAIN);
+                       kvilt::detail::os::try_again);
     }
 
 private:

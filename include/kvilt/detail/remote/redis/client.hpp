@@ -2,6 +2,7 @@
 // docs/decisions/0040-what-a-redis-client-repeats.md
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/remote/redis/cluster.hpp>
 #include <kvilt/detail/remote/redis/reply_type.hpp>
 #include <kvilt/detail/remote/redis/server_error.hpp>
@@ -9,7 +10,6 @@
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/remote/redis/options.hpp>
 
-#include <poll.h>
 #include <span>
 
 namespace kvilt::remote::redis {
@@ -162,7 +162,8 @@ private:
         });
         if (refresher_ == nullptr) {
             return failure(Errc::io, "open store",
-                           "cannot start the thread that refreshes the slot map: set .refresh_interval to 0", EAGAIN);
+                           "cannot start the thread that refreshes the slot map: set .refresh_interval to 0",
+                           kvilt::detail::os::try_again);
         }
         refresher_->tick_every(interval);
         return {};
@@ -268,7 +269,7 @@ private:
         const auto longest = std::min(5u << std::min(tries, 6u), 250u);
         const auto chosen = TimeLimit::Clock::now().time_since_epoch().count() / 1000 % longest + longest / 2;
         const int wait = std::min(until.left_ms(), static_cast<int>(chosen));
-        ::poll(nullptr, 0, wait);
+        kvilt::detail::os::pause_ns(static_cast<std::uint64_t>(wait) * 1'000'000);
         return !until.passed();
     }
 

@@ -2,6 +2,7 @@
 // Specification at redis.io.
 #pragma once
 
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/remote/redis/identity.hpp>
 #include <kvilt/detail/remote/redis/server.hpp>
 #include <kvilt/detail/remote/redis/server_error.hpp>
@@ -134,7 +135,7 @@ public:
             if (!error || asked.error() != Errc::unavailable) error = std::move(asked).error();
         }
         if (error) return std::unexpected(std::move(*error));
-        return failure(Errc::unavailable, "fetch slot map", "no server responded", ETIMEDOUT);
+        return failure(Errc::unavailable, "fetch slot map", "no server responded", kvilt::detail::os::timed_out);
     }
 
     std::uint64_t connections() {

@@ -2,10 +2,10 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/remote/redis/reply.hpp>
 
 #include <algorithm>
-#include <cerrno>
 #include <string>
 #include <utility>
 
@@ -49,7 +49,8 @@ inline Errc errc_of(const Reply& reply) noexcept {
 
 inline std::unexpected<Error> server_failure(const char* operation, const Reply& reply) {
     for (const Bytes word : {"NOAUTH", "NOPERM", "WRONGPASS", "DENIED"})
-        if (reply.is_error(word)) return failure(Errc::io, operation, shown_text(reply), EACCES);
+        if (reply.is_error(word))
+            return failure(Errc::io, operation, shown_text(reply), kvilt::detail::os::access_denied);
     return failure(errc_of(reply), operation, shown_text(reply));
 }
 

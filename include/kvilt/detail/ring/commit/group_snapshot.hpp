@@ -91,7 +91,7 @@ private:
         Read read_;
     };
 
-    [[gnu::cold]] static std::unexpected<Error> lost() {
+    [[KVILT_COLD]] static std::unexpected<Error> lost() {
         return failure(Errc::unavailable, "read snapshot",
                        "every node that held this snapshot has stopped since: take a new snapshot, or run the scan or "
                        "transaction again");

@@ -21,7 +21,7 @@ public:
 
     // Reads the key from the leader's memory under its lease. Returns false in any case that needs the full protocol,
     // which also reports all errors.
-    [[gnu::always_inline]] bool read_leased(Bytes key, CellBuffer& found) const {
+    [[KVILT_ALWAYS_INLINE]] bool read_leased(Bytes key, CellBuffer& found) const {
         const typename Gate::Pass pass(nodes_.gate());
         const ShardId shard = nodes_.placement().shard_of(key);
         const GroupId group = nodes_.placement().group_of(shard);

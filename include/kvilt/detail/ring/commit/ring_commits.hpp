@@ -125,9 +125,9 @@ private:
     }
 
     // A ring has no range tombstones, so a transaction erases each key of the ranges.
-    [[gnu::noinline]] Result<bool> commit_with_ranges([[maybe_unused]] const Batch& batch,
-                                                      [[maybe_unused]] const AllEqual* condition,
-                                                      [[maybe_unused]] const RingWriteOptions& options) const {
+    [[KVILT_NOINLINE]] Result<bool> commit_with_ranges([[maybe_unused]] const Batch& batch,
+                                                       [[maybe_unused]] const AllEqual* condition,
+                                                       [[maybe_unused]] const RingWriteOptions& options) const {
         if constexpr (Ring::commits_any_keys) {
             for (kvilt::detail::LeaseClock::duration longest{};;) {
                 const kvilt::detail::WorkTimer timer;

@@ -35,7 +35,7 @@ public:
 
 private:
     SwimProtocol protocol_;
-    [[no_unique_address]] mutable typename Threads::Mutex mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename Threads::Mutex mutex_{};
 };
 
 } // namespace kvilt::cluster

@@ -38,13 +38,13 @@ class ClientRequest {
 public:
     enum class Kind : bool { read, write };
 
-    [[gnu::always_inline]] ClientRequest(Operation& operation, Kind kind, RequestTimers& timers) noexcept
+    [[KVILT_ALWAYS_INLINE]] ClientRequest(Operation& operation, Kind kind, RequestTimers& timers) noexcept
         : operation_(operation), timers_(timers), kind_(kind) {
         kvilt::detail::ThreadState::current().client_request = this;
     }
     ClientRequest(const ClientRequest&) = delete;
     ClientRequest& operator=(const ClientRequest&) = delete;
-    [[gnu::always_inline]] ~ClientRequest() {
+    [[KVILT_ALWAYS_INLINE]] ~ClientRequest() {
         kvilt::detail::ThreadState::current().client_request = nullptr;
         if (mailbox_ != nullptr) mailbox_->close();
     }
@@ -52,7 +52,7 @@ public:
     static ClientRequest* current() noexcept { return kvilt::detail::ThreadState::current().client_request; }
 
     // Call this after starting the operation, unless it is done already.
-    [[gnu::noinline]] void wait() {
+    [[KVILT_NOINLINE]] void wait() {
         const std::uint64_t began_us = steady_us();
         std::uint64_t hedge_at_us = began_us + timers_.hedge_after_us();
         for (bool has_retried = false; !operation_.done();) {

@@ -1,6 +1,7 @@
 // A file whose calls go through a NodeDisk.
 #pragma once
 
+#include <kvilt/detail/env/os/virtual_memory.hpp>
 #include <kvilt/detail/ring/isolation/node_disk.hpp>
 
 #include <cstring>
@@ -72,7 +73,9 @@ public:
         return disk_->run(Kind::other, [file = file_, bytes] { return file->reserve(bytes); });
     }
     Result<std::unique_ptr<Mapping>> map(MapMode mode) override {
-        return disk_->run(Kind::buffered, [file = file_, mode] { return file->map(mode); });
+        auto mapping = disk_->run(Kind::buffered, [file = file_, mode] { return file->map(mode); });
+        if (kvilt::detail::os::sync_covers_mappings || mode != MapMode::write || !mapping) return mapping;
+        return std::make_unique<IsolatedMapping>(disk_, std::move(*mapping));
     }
     Result<void> close() override {
         return disk_->run(Kind::buffered, [file = file_] { return file->close(); });
@@ -81,6 +84,26 @@ public:
 private:
     using Kind = NodeDisk::CallKind;
     using Buffer = std::shared_ptr<char>;
+
+    class IsolatedMapping final : public Mapping {
+    public:
+        IsolatedMapping(std::shared_ptr<NodeDisk> disk, std::unique_ptr<Mapping> mapping)
+            : disk_(std::move(disk)), mapping_(std::move(mapping)) {}
+
+        char* data() const noexcept override { return mapping_->data(); }
+        std::size_t bytes() const noexcept override { return mapping_->bytes(); }
+        bool advise(Advice advice, std::size_t offset, std::size_t count) const noexcept override {
+            return mapping_->advise(advice, offset, count);
+        }
+        Result<void> flush(std::size_t offset, std::size_t count) const override {
+            return disk_->run(Kind::other,
+                              [mapping = mapping_, offset, count] { return mapping->flush(offset, count); });
+        }
+
+    private:
+        std::shared_ptr<NodeDisk> disk_;
+        std::shared_ptr<Mapping> mapping_;
+    };
 
     // Bounds the extra memory, and lets a large transfer show progress.
     static constexpr std::size_t chunk_bytes = 4_MiB;

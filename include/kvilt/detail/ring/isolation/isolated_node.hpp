@@ -15,7 +15,7 @@ public:
 
     // Whether to try a client's request on the client's thread, within a NoWait scope. `is_durable` says that the node
     // syncs the request's write.
-    [[gnu::always_inline]] bool may_try(const Message& request, bool is_durable) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool may_try(const Message& request, bool is_durable) const noexcept {
         if (only_reads(request.kind)) return !queue_.has_unapplied();
         if (is_suspect() || latency_us() >= NodeDisk::client_patience_us) return false;
         if (request.only_if_ready) return !is_durable || request.sync_deferred;
@@ -29,7 +29,7 @@ public:
 
     // Queues a request that may have to wait for the disk, or replies at once that the node is busy. A full queue
     // applies backpressure unless the node is suspect, so healthy replicas never miss a write.
-    [[gnu::noinline]] void defer(const Message& request, ReplySink& sink, ClientRequest& client) {
+    [[KVILT_NOINLINE]] void defer(const Message& request, ReplySink& sink, ClientRequest& client) {
         const bool reads = only_reads(request.kind);
         const auto keep_waiting = [&] { return !reads && !is_suspect() && steady_us() < client.deadline_us(); };
         if (!request.only_if_ready) {

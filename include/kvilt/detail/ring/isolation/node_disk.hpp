@@ -12,6 +12,7 @@
 #pragma once
 
 #include <kvilt/detail/env/no_wait.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/ring/isolation/client_request.hpp>
 #include <kvilt/detail/ring/isolation/elastic_threads.hpp>
@@ -122,7 +123,8 @@ public:
         std::unique_lock lock(mutex_);
         if (probe_target_ == nullptr || is_fenced() || !probe_.expired() || steady_us() < last_sync_us_ + interval_us)
             return;
-        const auto write_and_sync = [files = probe_target_, name = directory_ + "/latency-probe"]() -> Result<void> {
+        const auto write_and_sync = [files = probe_target_,
+                                     name = kvilt::detail::join_path(directory_, "latency-probe")]() -> Result<void> {
             std::string path = name;
             KVILT_TRY_ASSIGN(file, kvilt::detail::create_temporary(*files, path));
             if (file->write_at(0, "kvilt")) (void)file->sync();
@@ -190,7 +192,7 @@ public:
         return inline_begun_.load() != ended;
     }
     std::unexpected<Error> fenced_error() const {
-        return std::unexpected(Error{Errc::io, ETIMEDOUT, "wait for the disk", directory_});
+        return std::unexpected(Error{Errc::io, kvilt::detail::os::timed_out, "wait for the disk", directory_});
     }
 
     // Ends the I/O threads. If one is stuck, they are detached instead, and end when their calls have returned.
@@ -284,7 +286,7 @@ private:
     }
 
     // Waits for a write that is slow, and lets measure() see it. Returns false if the disk was fenced first.
-    [[gnu::noinline]] bool wait_for_lane(WriteLane& lane, const std::shared_ptr<File>& file) {
+    [[KVILT_NOINLINE]] bool wait_for_lane(WriteLane& lane, const std::shared_ptr<File>& file) {
         std::shared_ptr<Call> call;
         std::function<void()> on_return;
         KVILT_TRY_BLOCK {

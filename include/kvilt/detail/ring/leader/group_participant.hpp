@@ -629,7 +629,7 @@ private:
     std::optional<CatchUpSession> session_{}; // the catch-up in progress, if any
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
     typename P::Threads::template Atomic<std::uint64_t> last_sequence_{0};
-    [[no_unique_address]] mutable typename P::Threads::Mutex mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename P::Threads::Mutex mutex_{};
 };
 
 } // namespace kvilt::cluster

@@ -15,7 +15,7 @@ KVILT_DECL Result<std::optional<MemberTable>> MembersFile::read() const {
     KVILT_TRY_ASSIGN(names, files_.list(directory_));
     for (const std::string& name : names) {
         if (!matches_file_name(name)) continue;
-        auto table = read(directory_ + "/" + name); // a crash may have left a partial file
+        auto table = read(kvilt::detail::join_path(directory_, name)); // a crash may have left a partial file
         if (table && (!latest || table->version > latest->version)) latest = std::move(table);
     }
     return latest;
@@ -23,7 +23,7 @@ KVILT_DECL Result<std::optional<MemberTable>> MembersFile::read() const {
 
 KVILT_DECL Result<void> MembersFile::write(const MemberTable& table) const {
     const std::string name = name_of(table);
-    const std::string path = directory_ + "/" + name;
+    const std::string path = kvilt::detail::join_path(directory_, name);
     KVILT_TRY_ASSIGN(names, files_.list(directory_));
     const bool there = std::find(names.begin(), names.end(), name) != names.end(); // left by a failed attempt
     const bool complete = there && read(path);
@@ -34,7 +34,7 @@ KVILT_DECL Result<void> MembersFile::write(const MemberTable& table) const {
     KVILT_TRY(files_.sync_directory(directory_));
     for (const std::string& previous : names)
         if (matches_file_name(previous) && previous != name)
-            KVILT_TRY(kvilt::detail::remove_own(files_, directory_ + "/" + previous));
+            KVILT_TRY(kvilt::detail::remove_own(files_, kvilt::detail::join_path(directory_, previous)));
     return {};
 }
 

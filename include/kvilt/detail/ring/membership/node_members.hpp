@@ -128,7 +128,7 @@ public:
     // ---- incoming shards
 
     // Returns whether this node may lack data of the shard, and so must not serve it.
-    [[gnu::always_inline]] bool lacks(ShardId shard) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool lacks(ShardId shard) const noexcept {
         if constexpr (has_groups)
             return !moves_.empty() && is_incoming(shard);
         else
@@ -145,7 +145,7 @@ public:
         const std::lock_guard lock(copied_mutex_);
         copied_sources_.insert(source.number);
     }
-    [[gnu::noinline]] bool has_copied_source(ShardId shard) const {
+    [[KVILT_NOINLINE]] bool has_copied_source(ShardId shard) const {
         const ShardMove* const move = incoming(shard);
         const std::lock_guard lock(copied_mutex_);
         return move != nullptr && copied_sources_.contains(move->from.number);
@@ -243,7 +243,7 @@ private:
     std::uint64_t received_version_ = 0;
     std::vector<ShardId> given_up_{};
     typename P::Threads::template Atomic<bool> receives_{false};
-    [[no_unique_address]] mutable typename P::Threads::Mutex copied_mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename P::Threads::Mutex copied_mutex_{};
     std::set<std::uint32_t> copied_sources_{}; // in the moves of moves_version_
 };
 

@@ -2,13 +2,14 @@
 #pragma once
 
 #include <kvilt/core/error.hpp>
-
-#include <cerrno>
+#include <kvilt/detail/env/os/error_codes.hpp>
 
 namespace kvilt::cluster {
 
 // A file is corrupt, or the device reported an I/O error.
-inline bool is_damage(const Error& error) noexcept { return error == Errc::corruption || error.os_code == EIO; }
+inline bool is_damage(const Error& error) noexcept {
+    return error == Errc::corruption || error.os_code == kvilt::detail::os::device_error;
+}
 
 // The node was unable to read or store something, so another replica may succeed. Other errors mean that it rejected
 // the request deliberately.

@@ -45,7 +45,7 @@ public:
 
     std::size_t leaves_per_shard() const noexcept { return leaves_per_shard_; }
     std::size_t leaves() const noexcept { return digests_.size(); }
-    [[gnu::always_inline]] std::size_t leaf_of(ShardId shard, Bytes key) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] std::size_t leaf_of(ShardId shard, Bytes key) const noexcept {
         return shard * leaves_per_shard_ + (mix(hash_key(key), 1) & (leaves_per_shard_ - 1));
     }
 

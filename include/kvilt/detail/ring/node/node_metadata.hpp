@@ -111,7 +111,7 @@ public:
     Result<void> set_complete() { return write_durably("whole", 1); }
 
     bool has_ttl_marker() const noexcept { return has_ttl_marker_.load(std::memory_order_acquire); }
-    [[gnu::noinline]] Result<void> set_ttl_marker(std::uint64_t value = 1) {
+    [[KVILT_NOINLINE]] Result<void> set_ttl_marker(std::uint64_t value = 1) {
         KVILT_TRY(write("expiry", value));
         has_ttl_marker_.store(true, std::memory_order_release);
         return {};
@@ -145,7 +145,7 @@ public:
 
     // Call before writing a cell with this timestamp. Persists a new high-water mark, `step` ahead, only when `time`
     // exceeds the current one, so most calls do no I/O.
-    [[gnu::always_inline]] Result<void> reserve_time(std::uint64_t time, std::uint64_t step) {
+    [[KVILT_ALWAYS_INLINE]] Result<void> reserve_time(std::uint64_t time, std::uint64_t step) {
         if (time <= time_.load(std::memory_order_acquire)) [[likely]]
             return {};
         return step_to(time, step);
@@ -241,7 +241,7 @@ private:
         return kvilt::detail::view_value(engine_, stored_key, {}, use);
     }
 
-    [[gnu::noinline]] Result<void> step_to(std::uint64_t time, std::uint64_t step) {
+    [[KVILT_NOINLINE]] Result<void> step_to(std::uint64_t time, std::uint64_t step) {
         if (!kvilt::detail::lock_unless_stuck(mutex_)) return kvilt::detail::would_wait();
         const std::lock_guard lock(mutex_, std::adopt_lock);
         if (time <= time_.load()) return {};
@@ -263,7 +263,7 @@ private:
     typename P::Threads::template Atomic<std::uint64_t> fence_epoch_{0};
     typename P::Threads::template Atomic<std::uint64_t> time_{0};
     typename P::Threads::template Atomic<bool> has_ttl_marker_{false};
-    [[no_unique_address]] typename P::Threads::Mutex mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename P::Threads::Mutex mutex_{};
 };
 
 // The metadata does not depend on the conflict policy.

@@ -58,7 +58,7 @@ private:
     }
 
     ReplicaStore<P>& replica_store_;
-    [[no_unique_address]] typename P::Threads::Mutex mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename P::Threads::Mutex mutex_{};
 };
 
 } // namespace kvilt::cluster

@@ -46,7 +46,7 @@ public:
 
     // Calls use(const Cell&) if the key has a cell. Its bytes are valid during the call.
     template <class Use>
-    [[gnu::always_inline]] Result<bool> read(ShardId shard, Bytes key, Use use) const {
+    [[KVILT_ALWAYS_INLINE]] Result<bool> read(ShardId shard, Bytes key, Use use) const {
         return engine_.read_newest(stored(shard, key), [&](const Record& record) { use(record.cell); });
     }
     // Like read(), for callers outside the hot paths, which share one instantiation.
@@ -60,14 +60,14 @@ public:
     // Joins `cell` with the stored cell and returns whether the stored cell changed. Either way, the cell is as durable
     // as `sync` requires on return. `fence_epoch` comes from the message that carried the cell; returns
     // Errc::unavailable if there has been a fence since.
-    [[gnu::always_inline]] Result<bool> write(ShardId shard, Bytes key, const Cell& cell, bool sync,
-                                              std::uint64_t fence_epoch,
-                                              engine::SyncBy sync_by = engine::SyncBy::commit) {
+    [[KVILT_ALWAYS_INLINE]] Result<bool> write(ShardId shard, Bytes key, const Cell& cell, bool sync,
+                                               std::uint64_t fence_epoch,
+                                               engine::SyncBy sync_by = engine::SyncBy::commit) {
         const std::uint64_t time = C::time(cell);
         KVILT_TRY(metadata_.reserve_time(time, time_step));
         const std::size_t leaf = tree_.prefetch(shard, key);
         std::string scratch;
-        const auto join = [&](const Record* current, Cell& made) __attribute__((always_inline)) -> engine::Decision {
+        const auto join = [&](const Record* current, Cell& made) KVILT_INLINE_LAMBDA -> engine::Decision {
             KVILT_TRY(metadata_.admit(fence_epoch));
             newest_ = std::max(newest_, time);
             made = cell;
@@ -282,7 +282,7 @@ public:
     }
 
     // Returns the engine key under which the cell is stored.
-    [[gnu::always_inline]] StoredKey stored(ShardId shard, Bytes key) const {
+    [[KVILT_ALWAYS_INLINE]] StoredKey stored(ShardId shard, Bytes key) const {
         return StoredKey::data(shards_.number(shard), key);
     }
     Range stored_range(ShardId shard) const { return range_from(shard, {}); }
@@ -325,8 +325,8 @@ private:
 
     // Client writes take this path only if the conflict policy needs the current value.
     template <class Decide>
-    [[gnu::always_inline]] Result<bool> update_record(Bytes stored_key, const WriteOptions& options, Decide& decide,
-                                                      engine::SyncBy sync_by, [[maybe_unused]] bool& is_in_doubt) {
+    [[KVILT_ALWAYS_INLINE]] Result<bool> update_record(Bytes stored_key, const WriteOptions& options, Decide& decide,
+                                                       engine::SyncBy sync_by, [[maybe_unused]] bool& is_in_doubt) {
         if constexpr (C::needs_current_value)
             return updater_.update(stored_key, options, [] { return true; }, decide, sync_by, &is_in_doubt);
         else
@@ -380,13 +380,13 @@ private:
     using Unsynced = UnsyncedWrites<typename P::Threads>;
 
     // Returns false if the write need not be durable when its call returns.
-    [[gnu::always_inline]] bool begin_synced(bool sync, std::size_t leaf) {
+    [[KVILT_ALWAYS_INLINE]] bool begin_synced(bool sync, std::size_t leaf) {
         const bool syncs = P::durable && engine_.syncs({.sync = sync});
         if (syncs) unsynced_.begin(Unsynced::slot_of(leaf));
         return syncs;
     }
     // After a failed sync, the write remains counted, so that readers request another sync.
-    [[gnu::always_inline]] void end_synced(std::size_t slot) {
+    [[KVILT_ALWAYS_INLINE]] void end_synced(std::size_t slot) {
         if (engine_.healthy()) unsynced_.end(slot);
     }
 

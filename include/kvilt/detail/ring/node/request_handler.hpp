@@ -36,14 +36,14 @@ public:
     }
 
     // Rejects requests that carry another placement version or predate the latest fence.
-    [[gnu::always_inline]] Result<void> admit(const Message& request) const {
+    [[KVILT_ALWAYS_INLINE]] Result<void> admit(const Message& request) const {
         if (is_current(request)) [[likely]]
             return {};
         return rejection_reason(request);
     }
 
     // Returns whether this node must call NodeMetadata::set_ttl_marker() before it stores a write: see TtlState.
-    [[gnu::always_inline]] bool lacks_ttl_marker() const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool lacks_ttl_marker() const noexcept {
         return marks_first_ttl<C> && P::on_disk && coordinator_.uses_ttls() && !metadata_.has_ttl_marker();
     }
     static bool is_write(const Message& request) noexcept {
@@ -89,17 +89,17 @@ public:
     std::uint64_t failed_writes() const noexcept { return failed_writes_.load(); }
 
 private:
-    [[gnu::always_inline]] bool is_current(const Message& request) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool is_current(const Message& request) const noexcept {
         return request.placement_version == members_.version() &&
                (request.fence_epoch >= metadata_.fence_epoch() || request.kind == MessageKind::fence);
     }
-    [[gnu::noinline]] Result<void> rejection_reason(const Message& request) const {
+    [[KVILT_NOINLINE]] Result<void> rejection_reason(const Message& request) const {
         if (request.placement_version != members_.version())
             return failure(Errc::unavailable, "serve", "the sender has a different version of the shard placement");
         return metadata_.admit(request.fence_epoch);
     }
 
-    [[gnu::always_inline]] Result<void> handle_admitted(const Message& request, Message& reply, ReplySink& sink) {
+    [[KVILT_ALWAYS_INLINE]] Result<void> handle_admitted(const Message& request, Message& reply, ReplySink& sink) {
         if (!is_current(request)) [[unlikely]]
             return changes_members(request) ? change_members(request, reply, sink) : rejection_reason(request);
         switch (request.kind) {
@@ -135,7 +135,7 @@ private:
     }
 
     // A corrupt cell produces an error and is never sent. With `sync`, the cell is made durable before it is sent.
-    [[gnu::always_inline]] Result<void> read(const Message& request, Message& reply, ReplySink& sink) {
+    [[KVILT_ALWAYS_INLINE]] Result<void> read(const Message& request, Message& reply, ReplySink& sink) {
         if (cannot_read(request)) [[unlikely]]
             return still_receiving_error();
         bool replied = false;
@@ -153,14 +153,14 @@ private:
     }
 
     // Until this node has received a shard, it accepts writes to it but creates no cells and confirms no tombstones.
-    [[gnu::always_inline]] bool lacks_data(const Message& request) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool lacks_data(const Message& request) const noexcept {
         return members_.lacks(request.shard) && request.hinted_for == no_node;
     }
     // For reads, the data of the shard's source is enough.
-    [[gnu::always_inline]] bool cannot_read(const Message& request) const {
+    [[KVILT_ALWAYS_INLINE]] bool cannot_read(const Message& request) const {
         return lacks_data(request) && !members_.has_copied_source(request.shard);
     }
-    [[gnu::noinline]] static Result<void> still_receiving_error() {
+    [[KVILT_NOINLINE]] static Result<void> still_receiving_error() {
         return failure(Errc::unavailable, "serve", "this node is still receiving the shard");
     }
 
@@ -169,7 +169,7 @@ private:
     }
 
     // Writes to this node's own replica, or stores a hint if `to` names another node.
-    [[gnu::always_inline]] Result<void> write(const HintKey& to, const Cell& cell, const Message& request) {
+    [[KVILT_ALWAYS_INLINE]] Result<void> write(const HintKey& to, const Cell& cell, const Message& request) {
         KVILT_TRY(check_stamp<C>(cell));
         KVILT_TRY(coordinator_.observe(C::time(cell)));
         if (lacks_ttl_marker()) [[unlikely]]

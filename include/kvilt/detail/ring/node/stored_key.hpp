@@ -6,6 +6,7 @@
 #include <kvilt/detail/core/coding.hpp>
 
 #include <array>
+#include <bit>
 #include <cstring>
 #include <memory>
 
@@ -20,7 +21,7 @@ namespace kvilt::cluster {
 class StoredKey {
 public:
     static StoredKey own(Bytes name) { return StoredKey(prefix('\0'), name); }
-    [[gnu::always_inline]] static StoredKey data(ShardId shard, Bytes key) {
+    [[KVILT_ALWAYS_INLINE]] static StoredKey data(ShardId shard, Bytes key) {
         return StoredKey(prefix('\1', shard), key);
     }
     static StoredKey undo(ShardId shard, Bytes key) { return StoredKey(prefix(undo_space, shard), key); }
@@ -53,13 +54,13 @@ private:
     static Prefix<sizeof...(Number)> prefix(char space, Number... numbers) noexcept {
         Prefix<sizeof...(Number)> text{space};
         [[maybe_unused]] char* at = text.data() + 1;
-        ((coding::store(at, __builtin_bswap32(numbers)), at += sizeof(std::uint32_t)), ...);
+        ((coding::store(at, std::byteswap(std::uint32_t{numbers})), at += sizeof(std::uint32_t)), ...);
         return text;
     }
     static_assert(hint_prefix_bytes <= key_prefix_bytes_max);
 
     template <std::size_t prefix_bytes>
-    [[gnu::always_inline]] StoredKey(const std::array<char, prefix_bytes>& prefix, Bytes key)
+    [[KVILT_ALWAYS_INLINE]] StoredKey(const std::array<char, prefix_bytes>& prefix, Bytes key)
         : bytes_(prefix_bytes + key.size()) {
         char* to = short_;
         if (bytes_ > sizeof short_) [[unlikely]] {
@@ -71,7 +72,7 @@ private:
     }
 
     static std::uint32_t number_at(Bytes stored, std::size_t at) noexcept {
-        return __builtin_bswap32(coding::load<std::uint32_t>(stored.data() + at));
+        return std::byteswap(coding::load<std::uint32_t>(stored.data() + at));
     }
 
     std::size_t bytes_;

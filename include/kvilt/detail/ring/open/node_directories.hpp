@@ -62,7 +62,7 @@ public:
                 if (!table || !placement.accepts(*table)) continue;
                 if (table->version <= placement.members_version()) continue;
                 placement.adopt(*table);
-                found = directory + "/" + MembersFile::name_of(*table);
+                found = kvilt::detail::join_path(directory, MembersFile::name_of(*table));
                 again = true;
             }
         }

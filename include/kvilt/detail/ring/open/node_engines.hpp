@@ -10,7 +10,7 @@
 #include <kvilt/detail/ring/open/ring_identity.hpp>
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
 #include <kvilt/detail/ring/repair/replica_source.hpp>
-#include <kvilt/env/posix.hpp>
+#include <kvilt/env/system.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -112,7 +112,7 @@ public:
             if (isolated != nullptr) environment.files = isolated.get(); // the engine opens a file system of its own
             auto engine = Engine::open(options, directory_of(node), environment);
             if (!engine && engine.error() == Errc::full &&
-                kvilt::detail::remove_own(*environment.files, directory_of(node) + "/ballast"))
+                kvilt::detail::remove_own(*environment.files, kvilt::detail::join_path(directory_of(node), "ballast")))
                 engine = Engine::open(options, directory_of(node), environment); // after a crash on a full disk
             if (engine && fresh) KVILT_TRY(directories_.claim(node));
             if (!engine && !fresh && engine.error() == Errc::not_found)
@@ -150,7 +150,7 @@ public:
         engine::OptionsOf<P> options = options_;
         options.create = options.error_if_exists = true;
         KVILT_TRY_ASSIGN(disk, files_of(node));
-        const std::string path = directory_of(node) + subdirectory;
+        const std::string path = kvilt::detail::join_path(directory_of(node), subdirectory);
         if (disk->status(directory_of(node)) && !disk->status(path))
             KVILT_TRY(engine::StorePermissions(*disk, directory_of(node)).create_directory(*disk, path));
         Environment environment = root_->disk().environment;

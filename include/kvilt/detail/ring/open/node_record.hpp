@@ -63,7 +63,7 @@ struct RingUpkeep {
     std::atomic<bool> closing{false};                              // cancels long-running work
     typename Threads::template Atomic<std::uint32_t> changes{0};   // membership changes in progress
     // Held by maintenance and membership changes for one unit of work. Locked before the operator's mutex.
-    [[no_unique_address]] typename Threads::Mutex members_mutex{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex members_mutex{};
     RepairOutage repair_outage{};
 
     // The result of each task's latest run, for health().

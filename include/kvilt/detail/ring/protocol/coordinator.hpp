@@ -92,7 +92,7 @@ public:
     LeaderLeases<Threads>* leases() const noexcept { return leases_; }
     void set_leases(LeaderLeases<Threads>* leases) noexcept { leases_ = leases; }
 
-    [[gnu::always_inline]] Liveness liveness(NodeId node) const {
+    [[KVILT_ALWAYS_INLINE]] Liveness liveness(NodeId node) const {
         if (node != self_ && !network_.connected(self_, node)) return Liveness::dead;
         const Liveness believed = failure_detector_ == nullptr ? Liveness::alive : failure_detector_->liveness(node);
         return node == self_ && believed == Liveness::dead ? Liveness::alive : believed;
@@ -114,7 +114,7 @@ public:
 
     // Makes all later stamps greater than `time`, which comes from a cell that another node has just created. Returns
     // Errc::clock_ahead if that node's clock is too far ahead.
-    [[gnu::always_inline]] Result<void> observe(std::uint64_t time) {
+    [[KVILT_ALWAYS_INLINE]] Result<void> observe(std::uint64_t time) {
         if (time <= clock_.last()) return {};
         if (clock_.observe(time, wall_seen_us_.load(std::memory_order_relaxed)))
             return {}; // the wall clock can only have advanced since it was last read
@@ -237,7 +237,7 @@ public:
 
     using Base::adopt;
     using Base::observe;
-    [[gnu::always_inline]] Result<void> observe(const Cell& cell) { return observe(Conflict::time(cell)); }
+    [[KVILT_ALWAYS_INLINE]] Result<void> observe(const Cell& cell) { return observe(Conflict::time(cell)); }
     void adopt(const Cell& cell) noexcept { adopt(Conflict::time(cell)); }
 
     // The last known leader of each group.
@@ -264,8 +264,8 @@ private:
     };
 
     typename Replication::Options replication_;
-    [[no_unique_address]] std::conditional_t<has_leader, GroupLeaderCache, NoLeaderCache> leader_cache_;
-    [[no_unique_address]] std::conditional_t<has_leader, Mutex, threads::One::Mutex> catch_up_mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<has_leader, GroupLeaderCache, NoLeaderCache> leader_cache_;
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<has_leader, Mutex, threads::One::Mutex> catch_up_mutex_{};
 };
 
 } // namespace kvilt::cluster

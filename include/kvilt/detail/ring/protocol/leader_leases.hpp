@@ -76,7 +76,7 @@ private:
         typename Threads::template Atomic<std::uint64_t> committed{0};
         typename Threads::template Atomic<Deadline> expired_deadline{0};
         typename Threads::template Atomic<std::uint64_t> expired_sequence{0};
-        [[no_unique_address]] typename Threads::Mutex mutex{};
+        [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex{};
     };
 
     std::unique_ptr<Lease[]> leases_;

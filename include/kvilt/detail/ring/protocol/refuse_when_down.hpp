@@ -7,7 +7,7 @@ namespace kvilt::cluster {
 
 // Replies to an update with Errc::closed, like a refused connection. Only one node may execute an update, so its sender
 // cannot turn to another node unless it is told. Other requests get no reply, because they can safely be sent again.
-[[gnu::cold]] inline void refuse_when_down(const Message& request, ReplySink& sink) {
+[[KVILT_COLD]] inline void refuse_when_down(const Message& request, ReplySink& sink) {
     if (request.kind != MessageKind::update) return;
     Message reply = reply_to(request);
     reply.error = Errc::closed;

@@ -161,7 +161,7 @@ private:
         return is_storage_failure(*message.error) || message.placement_version < placement_version_;
     }
     // Such a node is not chosen again as the updater or as a fallback node.
-    [[gnu::noinline]] void note_refusal(const Message& message) {
+    [[KVILT_NOINLINE]] void note_refusal(const Message& message) {
         if (!refusal_) refusal_reason_ = message.payload;
         if (!refusal_) refusal_ = message.error;
         if (is_fault_of_node(message)) failed_.push_back(message.from);
@@ -196,7 +196,7 @@ private:
 
     bool versions_known() const { return !done() && replicas_.count(State::answered) >= plan_->versions_needed; }
 
-    [[gnu::noinline]] void on_version(const Message& message) {
+    [[KVILT_NOINLINE]] void on_version(const Message& message) {
         if (phase_ != Phase::versions || done()) return;
         if (replicas_.record_reply(message.from, !message.error) == nullptr || message.error) return;
         if (message.cell) coordinator_.adopt(*message.cell);
@@ -216,7 +216,7 @@ private:
 
     // All replicas have declined, as happens when they all start a new log segment. Any of their disks may be hung, so
     // the update goes to the first replica that completes a dry run.
-    [[gnu::noinline]] void begin_dry_run() {
+    [[KVILT_NOINLINE]] void begin_dry_run() {
         phase_ = Phase::dry_run;
         Message ask = message(MessageKind::update, Phase::dry_run);
         ask.dry_run = true;
@@ -230,7 +230,7 @@ private:
         if (!has_asked && phase_ == Phase::dry_run) send_update(choose_updater(false), false);
     }
 
-    [[gnu::noinline]] void take_dry_run(const Message& message) {
+    [[KVILT_NOINLINE]] void take_dry_run(const Message& message) {
         if (phase_ != Phase::dry_run || done() || has_failed(message.from)) return;
         if (!message.error) return send_update(message.from, false);
         if (!is_fault_of_node(message)) return;
@@ -283,7 +283,7 @@ private:
         return chosen;
     }
 
-    [[gnu::noinline]] void on_update(const Message& message) {
+    [[KVILT_NOINLINE]] void on_update(const Message& message) {
         if (phase_ != Phase::update || done() || message.from != updater_ || message.operation != update_tag_) return;
         if (message.is_busy && phase_of(message) != last_update_phase) {
             for (auto& target : replicas_.targets())
@@ -323,7 +323,7 @@ private:
         write_to_all();
     }
 
-    [[gnu::noinline]] void write_given_cell() {
+    [[KVILT_NOINLINE]] void write_given_cell() {
         cell_ = *request_.cell;
         write_to_all();
     }
@@ -416,13 +416,13 @@ private:
     }
 
     // The replica's queue is full, so it is treated as if it were down.
-    [[gnu::noinline]] void hand_off(Target& target) {
+    [[KVILT_NOINLINE]] void hand_off(Target& target) {
         Message write = write_message();
         if (target.asked == target.replica) write_to_fallback(write, target);
     }
 
     // A strict quorum leaves no hint, because the replica counts its failed writes and is repaired by anti-entropy.
-    [[gnu::noinline]] void on_rejection(const Message& message, Target& target) {
+    [[KVILT_NOINLINE]] void on_rejection(const Message& message, Target& target) {
         note_refusal(message);
         if (!plan_->uses_fallback_nodes || !has_failed(message.from)) return;
         Message write = write_message();

@@ -28,7 +28,7 @@ public:
     };
 
     // Returns true if a repair was in progress and has ended in time.
-    [[gnu::noinline]] bool wait() const {
+    [[KVILT_NOINLINE]] bool wait() const {
         for (const std::uint64_t deadline_us = deadline_us_.load(); deadline_us != 0 && steady_us() < deadline_us;) {
             std::this_thread::sleep_for(std::chrono::milliseconds(5));
             if (deadline_us_.load() != deadline_us) return true;

@@ -224,7 +224,7 @@ public:
         failed.error().subject = without_engine_advice(std::move(failed.error().subject)) +
                                  "; no node can be repaired safely: restore a backup or, to accept lost keys and "
                                  "older values, create the empty file " +
-                                 root.path() + "/" + RingDirectory::confirmation_name;
+                                 kvilt::detail::join_path(root.path(), RingDirectory::confirmation_name);
         return failed;
     }
 
@@ -875,8 +875,8 @@ private:
 
     Cluster<Ring>& cluster_;
     ReplicaRepairer<Ring> repairer_;
-    [[no_unique_address]] typename P::Threads::Mutex mutex_{};
-    [[no_unique_address]] typename P::Threads::Mutex worker_mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename P::Threads::Mutex mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] typename P::Threads::Mutex worker_mutex_{};
     MaintainOptions options_{};
     MaintainReport report_{};
     std::uint64_t next_file_probe_us_ = 0; // when to look for deleted files

@@ -13,7 +13,7 @@ namespace kvilt::cluster {
 // instead of a manifest, so no release can open a mixture of old and new files.
 class StagedFiles {
 public:
-    static constexpr const char* subdirectory = "/KVILT-REPAIR";
+    static constexpr const char* subdirectory = "KVILT-REPAIR";
 
     StagedFiles(FileSystem& files, std::string directory) : files_(files), directory_(std::move(directory)) {}
 
@@ -28,7 +28,7 @@ private:
     static constexpr Bytes removing = "manifest-remove-old\n";
     static constexpr Bytes moving = "manifest-move-new\n";
 
-    std::string staged() const { return directory_ + subdirectory; }
+    std::string staged() const { return kvilt::detail::join_path(directory_, subdirectory); }
     KVILT_DECL static bool holds_data(Bytes name) noexcept;
     KVILT_DECL Result<void> enter(Bytes step);
     KVILT_DECL Result<void> remove_old();

@@ -28,7 +28,7 @@ inline std::size_t common_prefix(Bytes a, Bytes b) noexcept {
 }
 
 // Has the sign of a.compare(b). Most adjacent keys differ within 16 bytes, which this compares without a call.
-[[gnu::always_inline]] inline int compare_keys(Bytes a, Bytes b) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline int compare_keys(Bytes a, Bytes b) noexcept {
     if (a.size() >= 16 && b.size() >= 16) {
         auto left = coding::load<std::uint64_t>(a.data()), right = coding::load<std::uint64_t>(b.data());
         if (left == right) {
@@ -55,7 +55,7 @@ inline constexpr std::size_t varint_bytes(std::uint64_t value) noexcept {
 }
 
 // Copies `bytes` and returns the end of the copy. 8 to 16 bytes, the usual size of a key, need no call.
-[[gnu::always_inline]] inline char* put_bytes(char* to, Bytes bytes) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline char* put_bytes(char* to, Bytes bytes) noexcept {
     if (bytes.size() < 8 || bytes.size() > 16) return std::copy(bytes.begin(), bytes.end(), to);
     std::memcpy(to, bytes.data(), 8);
     std::memcpy(to + bytes.size() - 8, bytes.data() + bytes.size() - 8, 8);
@@ -64,7 +64,7 @@ inline constexpr std::size_t varint_bytes(std::uint64_t value) noexcept {
 
 // The encoded size of `record`, including padding.
 template <std::size_t alignment = entry_unit>
-[[gnu::always_inline]] inline std::size_t bytes(const Record& record) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline std::size_t bytes(const Record& record) noexcept {
     const std::size_t key = record.key.size(), stamp = record.cell.stamp.size(), value = record.cell.value.size();
     const std::size_t header = varint_bytes(key << 2) + varint_bytes(value) + varint_bytes(record.sequence) +
                                (stamp == 0 ? 0 : varint_bytes(stamp));
@@ -73,7 +73,7 @@ template <std::size_t alignment = entry_unit>
 
 // Encodes `record` at `to` and returns the address of its key. `size` must equal bytes(record).
 template <std::size_t alignment = entry_unit>
-[[gnu::always_inline]] inline const char* write(char* to, const Record& record, std::size_t size) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline const char* write(char* to, const Record& record, std::size_t size) noexcept {
     const Cell& cell = record.cell;
     std::memset(to + size - alignment, 0, alignment); // the padding; the data may overwrite it
     to = coding::put_varint(to, record.key.size() << 2 | (cell.stamp.empty() ? 0U : 2U) |
@@ -88,7 +88,7 @@ template <std::size_t alignment = entry_unit>
     return key;
 }
 
-[[gnu::always_inline]] inline bool take_varint(const char*& at, const char* limit, std::uint64_t& value) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline bool take_varint(const char*& at, const char* limit, std::uint64_t& value) noexcept {
     if (at < limit && static_cast<std::uint8_t>(*at) < 0x80) [[likely]] {
         value = static_cast<std::uint8_t>(*at++);
         return true;
@@ -110,12 +110,12 @@ struct ShortHeader {
     std::uint64_t sequence;
 
     // Whether the header that starts with `word` qualifies for the fast path.
-    [[gnu::always_inline]] static bool fits(std::uint64_t word) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static bool fits(std::uint64_t word) noexcept {
         return (word & 0x82) == 0 && (word & 0x80'8000) != 0x80'8000 && varint_ends(word) != 0;
     }
 
     // Requires fits(word).
-    [[gnu::always_inline]] explicit ShortHeader(std::uint64_t word) noexcept {
+    [[KVILT_ALWAYS_INLINE]] explicit ShortHeader(std::uint64_t word) noexcept {
         const std::size_t before = size_bytes(word);
         const std::uint64_t rest = word >> 8 * before;
         const std::uint64_t ends = varint_ends(word);
@@ -132,17 +132,17 @@ private:
     static constexpr std::uint64_t highs = 0x8080'8080'8080'8080;
 
     // The number of bytes (2 or 3) taken by the two lengths that precede the sequence number.
-    [[gnu::always_inline]] static std::size_t size_bytes(std::uint64_t word) noexcept { return 2 + (word >> 15 & 1); }
+    [[KVILT_ALWAYS_INLINE]] static std::size_t size_bytes(std::uint64_t word) noexcept { return 2 + (word >> 15 & 1); }
 
     // Sets the high bit of every byte after the lengths that could terminate a varint.
-    [[gnu::always_inline]] static std::uint64_t varint_ends(std::uint64_t word) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static std::uint64_t varint_ends(std::uint64_t word) noexcept {
         return (~word & highs) >> 8 * size_bytes(word);
     }
 };
 
 // The slow path of read(), which handles any header.
 template <std::size_t alignment>
-[[gnu::noinline]] const char* read_any(const char* at, const char* limit, Record& record) noexcept {
+[[KVILT_NOINLINE]] const char* read_any(const char* at, const char* limit, Record& record) noexcept {
     if (limit - at < 2 || coding::load<std::uint16_t>(at) == group_marker) return nullptr;
     const char* const begin = at;
     std::uint64_t key = 0, value = 0, sequence = 0, stamp = 0;
@@ -161,7 +161,7 @@ template <std::size_t alignment>
 
 // Decodes the entry at `at` into `record`. Returns the end of the entry, including padding, or null if the entry is
 // malformed or a group starts at `at`. Never reads at or past `limit`, so it is safe on corrupt input.
-[[gnu::always_inline]] inline const char* read(const char* at, const char* limit, Record& record) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline const char* read(const char* at, const char* limit, Record& record) noexcept {
     if (limit - at < std::ptrdiff_t{entry_unit}) [[unlikely]]
         return read_any<entry_unit>(at, limit, record);
     const std::uint64_t word = coding::load<std::uint64_t>(at);

@@ -22,11 +22,11 @@ inline constexpr std::size_t entry_lines = 3;
 inline constexpr std::size_t group_lines = 6;
 
 // Copies a record whose fields were written just before. GCC would otherwise use loads that are wider than those
-// stores, and the resulting stalls tripled the time to decode a group. The asm statement generates no code.
-[[gnu::always_inline]] inline void copy_fields(const Record& from, Record& to) noexcept {
-    const auto copy = [](const Bytes& bytes) __attribute__((always_inline)) {
+// stores, and the resulting stalls tripled the time to decode a group.
+[[KVILT_ALWAYS_INLINE]] inline void copy_fields(const Record& from, Record& to) noexcept {
+    const auto copy = [](const Bytes& bytes) KVILT_INLINE_LAMBDA {
         const char* data = bytes.data();
-        asm("" : "+r"(data));
+        KVILT_OPAQUE(data);
         return Bytes(data, bytes.size());
     };
     to.key = copy(from.key);
@@ -58,7 +58,7 @@ public:
 
     // Decodes the next entry without rebuilding its key: `record.key` is the part after the first `shared` bytes.
     // Returns false if there is no next entry or it is malformed.
-    [[gnu::always_inline]] bool next_delta(Record& record, std::size_t& shared) noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool next_delta(Record& record, std::size_t& shared) noexcept {
         if (!has_next()) return false;
         ShortDelta delta;
         if (!next_short(delta)) [[unlikely]]
@@ -69,7 +69,7 @@ public:
     }
 
     // Like next_delta(), but rebuilds the key in `buffer`, which has key_bytes_max bytes and holds the previous key.
-    [[gnu::noinline]] bool next(Record& record, char* buffer) noexcept {
+    [[KVILT_NOINLINE]] bool next(Record& record, char* buffer) noexcept {
         std::size_t shared = 0;
         if (!next_delta(record, shared)) return false;
         std::copy(record.key.begin(), record.key.end(), buffer + shared);
@@ -79,7 +79,7 @@ public:
 
     // Finds the newest version of `key` at or below `at`, and sets `found.key` to `key` itself. If the group has no
     // such version, returns false, and has_next() then tells whether it is malformed.
-    [[gnu::always_inline]] bool find(Bytes key, Sequence at, Record& found) noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool find(Bytes key, Sequence at, Record& found) noexcept {
         std::array<char, key_bytes_max + chunk_bytes> buffer;
         ShortDelta delta;
         bool is_short = has_next() && next_short(delta);
@@ -111,13 +111,13 @@ private:
     static constexpr std::size_t chunk_bytes = 64;
 
     // May read and write up to chunk_bytes more than `bytes`.
-    [[gnu::always_inline]] static void copy_chunks(char* to, const char* from, std::size_t bytes) noexcept {
+    [[KVILT_ALWAYS_INLINE]] static void copy_chunks(char* to, const char* from, std::size_t bytes) noexcept {
         std::memcpy(to, from, chunk_bytes);
         if (bytes <= chunk_bytes) [[likely]]
             return;
         for (std::size_t at = chunk_bytes; at < bytes; at += chunk_bytes) {
             std::memcpy(to + at, from + at, chunk_bytes);
-            asm(""); // keeps the compiler from turning the loop into a call
+            KVILT_SIDE_EFFECT(); // keeps the compiler from turning the loop into a call
         }
     }
 
@@ -131,7 +131,7 @@ private:
         std::uint64_t ends;   // has the high bit of each byte that could end it
         Kind kind;
 
-        [[gnu::always_inline]] void decode(Record& record) const noexcept {
+        [[KVILT_ALWAYS_INLINE]] void decode(Record& record) const noexcept {
             const std::uint64_t of_7 = varint & (ends ^ (ends - 1));
             const std::uint64_t of_14 = (of_7 & 0x007f'007f) | (of_7 >> 1 & 0x3f80'3f80);
             record.sequence = (of_14 & 0x3fff) | (of_14 >> 2 & 0x0fff'c000) | of_7 >> 32 << 28;
@@ -145,7 +145,7 @@ private:
     //
     // The key length takes one or two bytes at random, so both cases are decoded without a branch. If it or `shared`
     // has a third byte, the result exceeds key_bytes_max.
-    [[gnu::always_inline]] bool next_short(ShortDelta& delta) noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool next_short(ShortDelta& delta) noexcept {
         if (at_ >= short_limit_) [[unlikely]]
             return false;
         const auto* at = reinterpret_cast<const std::uint8_t*>(at_);
@@ -174,7 +174,7 @@ private:
     }
 
     // A whole key often needs a second chunk, so copying two is faster than mispredicting which.
-    [[gnu::always_inline]] void copy_first_key(char* to, const ShortDelta& first) const noexcept {
+    [[KVILT_ALWAYS_INLINE]] void copy_first_key(char* to, const ShortDelta& first) const noexcept {
         if (first.key_bytes <= 2 * chunk_bytes && limit_ - first.key >= std::ptrdiff_t{2 * chunk_bytes}) [[likely]]
             std::memcpy(to, first.key, 2 * chunk_bytes);
         else
@@ -182,7 +182,7 @@ private:
     }
 
     // The slow path of next_delta(), which handles any entry.
-    [[gnu::noinline]] bool next_any(Record& record, std::size_t& shared) noexcept {
+    [[KVILT_NOINLINE]] bool next_any(Record& record, std::size_t& shared) noexcept {
         std::uint64_t prefix = 0;
         if (!entry::take_varint(at_, limit_, prefix) || prefix > key_bytes_) return false;
         const char* const end = entry::read_any<1>(at_, limit_, record);
@@ -209,7 +209,7 @@ private:
 class DecodedGroup {
 public:
     // Decodes `group` and moves to its first entry. Returns false if the group is malformed or empty.
-    [[gnu::always_inline]] bool decode(GroupReader group) {
+    [[KVILT_ALWAYS_INLINE]] bool decode(GroupReader group) {
         swap_buffers();
         if (group.left_ > capacity_) [[unlikely]]
             grow(group.left_);
@@ -254,7 +254,7 @@ private:
     struct Slot {
         Slot() noexcept {} // initializes nothing, because most of the memory is never used
 
-        [[gnu::always_inline]] void set(const Record& from) noexcept { copy_fields(from, *new (&record) Record); }
+        [[KVILT_ALWAYS_INLINE]] void set(const Record& from) noexcept { copy_fields(from, *new (&record) Record); }
 
         union {
             Record record;
@@ -263,7 +263,7 @@ private:
     };
 
     // The slow path of decode(). `before` is the previous key, if there is one.
-    [[gnu::noinline]] bool decode_rest(GroupReader group, Slot* slot, const char* before) noexcept {
+    [[KVILT_NOINLINE]] bool decode_rest(GroupReader group, Slot* slot, const char* before) noexcept {
         do {
             Record record;
             std::size_t shared = 0;
@@ -279,7 +279,7 @@ private:
         } while (group.has_next());
         return true;
     }
-    [[gnu::noinline]] void grow(std::size_t count) {
+    [[KVILT_NOINLINE]] void grow(std::size_t count) {
         const std::size_t capacity = round_up(count, 16); // kvilt writes at most 16 entries, but the format allows 255
         slots_.reset(new Slot[capacity]);
         capacity_ = static_cast<std::uint32_t>(capacity);
@@ -296,30 +296,30 @@ private:
 // A restart point is either a single entry or a group. These functions return false if it is malformed.
 namespace restart_point {
 
-[[gnu::noinline]] inline bool read_first_of_group(const char* at, const char* limit, Record& record) noexcept {
+[[KVILT_NOINLINE]] inline bool read_first_of_group(const char* at, const char* limit, Record& record) noexcept {
     std::size_t shared = 0;
     return GroupReader::starts_at(at, limit) && GroupReader(at, limit).next_delta(record, shared);
 }
 
-[[gnu::noinline]] inline Bytes first_key_of_group(const char* at, const char* limit) noexcept {
+[[KVILT_NOINLINE]] inline Bytes first_key_of_group(const char* at, const char* limit) noexcept {
     Record record;
     std::size_t shared = 0;
     return GroupReader(at, limit).next_delta(record, shared) ? record.key : Bytes();
 }
 
 // Decodes the first entry of the restart point at `at`. Its key is stored whole.
-[[gnu::always_inline]] inline bool read_first(const char* at, const char* limit, Record& record) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline bool read_first(const char* at, const char* limit, Record& record) noexcept {
     if (GroupReader::starts_at(at, limit)) return read_first_of_group(at, limit, record);
     return entry::read(at, limit, record) != nullptr;
 }
 
-[[gnu::noinline]] inline bool read_from_group(const char* at, const char* limit, Bytes key, Record& record) noexcept {
+[[KVILT_NOINLINE]] inline bool read_from_group(const char* at, const char* limit, Bytes key, Record& record) noexcept {
     GroupReader group(at, limit);
     return group.find(key, sequence_max, record) || (!group.has_next() && read_first_of_group(at, limit, record));
 }
 
 // Decodes the newest entry for `key` at this restart point or, if there is none, an entry with a different key.
-[[gnu::always_inline]] inline bool read(const char* at, const char* limit, Bytes key, Record& record) noexcept {
+[[KVILT_ALWAYS_INLINE]] inline bool read(const char* at, const char* limit, Bytes key, Record& record) noexcept {
     if (GroupReader::starts_at(at, limit)) return read_from_group(at, limit, key, record);
     return entry::read(at, limit, record) != nullptr;
 }

@@ -4,6 +4,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/env/message.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
@@ -32,13 +33,16 @@ public:
         for (const Fault& fault : active_) {
             const auto amount = static_cast<std::uint64_t>(fault.amount);
             if (fault.kind == Fault::Kind::read_only_disk)
-                fail(EROFS, {create, write, sync, resize, reserve, remove, rename, link, sync_directory});
-            if (fault.kind == Fault::Kind::full_disk) fail(ENOSPC, {create, reserve, link});
-            if (fault.kind == Fault::Kind::full_disk && amount % 2 == 0) fail(ENOSPC, {write}, amount % 64);
+                fail(kvilt::detail::os::read_only_disk,
+                     {create, write, sync, resize, reserve, remove, rename, link, sync_directory});
+            if (fault.kind == Fault::Kind::full_disk) fail(kvilt::detail::os::no_space, {create, reserve, link});
+            if (fault.kind == Fault::Kind::full_disk && amount % 2 == 0)
+                fail(kvilt::detail::os::no_space, {write}, amount % 64);
             if (fault.kind != Fault::Kind::failing_disk) continue;
             if (amount % 3 == 0) world.inject({.for_ever = true});
-            if (amount % 3 == 1) fail(EIO, {sync});
-            if (amount % 3 == 2) fail(EIO, {write}, 1_MiB); // the data arrives in spite of the error
+            if (amount % 3 == 1) fail(kvilt::detail::os::device_error, {sync});
+            if (amount % 3 == 2)
+                fail(kvilt::detail::os::device_error, {write}, 1_MiB); // the data arrives in spite of the error
         }
     }
 

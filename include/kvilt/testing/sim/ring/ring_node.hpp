@@ -110,7 +110,9 @@ public:
     Result<void> begin(bool is_complete, const typename Ring::Placement* placement = nullptr) {
         placement_ = placement == nullptr ? context_.placement : *placement;
         world_ = std::make_unique<MemoryWorld>(
-            MemoryWorld::Options{.seed = mix(context_.seed, ++disks_), .file_bytes_max = 64_MiB});
+            MemoryWorld::Options{.seed = mix(context_.seed, ++disks_),
+                                 .file_bytes_max = 64_MiB,
+                                 .rules = context_.seed % 2 == 0 ? FileRules::windows : FileRules::posix});
         KVILT_TRY(open(true));
         if (is_complete) KVILT_TRY(member_->metadata().set_complete());
         set_serving(is_complete);
@@ -156,8 +158,9 @@ public:
         std::vector<std::pair<std::string, std::uint64_t>> files;
         for (const std::string& name : names)
             if (const auto found = files_at_start_.find(name); found != files_at_start_.end()) {
-                KVILT_TRY_ASSIGN(now, world_->contents("node/" + name));
-                if (now.starts_with(found->second)) files.emplace_back("node/" + name, found->second.size());
+                KVILT_TRY_ASSIGN(now, world_->contents(kvilt::detail::join_path("node", name)));
+                if (now.starts_with(found->second))
+                    files.emplace_back(kvilt::detail::join_path("node", name), found->second.size());
             }
         if (files.empty()) return false;
         const auto& [where, length] = files[random.below(files.size())];
@@ -289,7 +292,7 @@ private:
         files_at_start_.clear();
         KVILT_TRY_ASSIGN(names, world_->files().list("node"));
         for (const std::string& name : names) {
-            KVILT_TRY_ASSIGN(text, world_->contents("node/" + name));
+            KVILT_TRY_ASSIGN(text, world_->contents(kvilt::detail::join_path("node", name)));
             text.resize(text.find_last_not_of('\0') + 1);
             if (!text.empty()) files_at_start_[name] = std::move(text);
         }

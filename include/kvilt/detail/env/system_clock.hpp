@@ -1,0 +1,20 @@
+// Selects the class for the operating system's clocks.
+#pragma once
+
+#include <kvilt/detail/env/os/target.hpp>
+
+#ifdef KVILT_WINDOWS
+#include <kvilt/detail/env/windows/clock.hpp>
+#else
+#include <kvilt/detail/env/posix/clock.hpp>
+#endif
+
+namespace kvilt::detail {
+
+#ifdef KVILT_WINDOWS
+using SystemClock = WindowsClock;
+#else
+using SystemClock = PosixClock;
+#endif
+
+} // namespace kvilt::detail

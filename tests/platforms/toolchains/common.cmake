@@ -1,0 +1,22 @@
+# What all cross builds share. kvilt's dependencies are header-only, so the host's serve every target. They are linked
+# into a directory of their own, because /usr/include also has the host's C library.
+set(dependencies ${CMAKE_BINARY_DIR}/dependencies)
+file(MAKE_DIRECTORY ${dependencies}/include)
+foreach(name boost CLI doctest xxhash.h)
+    file(CREATE_LINK /usr/include/${name} ${dependencies}/include/${name} SYMBOLIC)
+endforeach()
+foreach(row Boost=Boost::headers doctest=doctest::doctest)
+    string(REGEX MATCH "^(.*)=(.*)$" row ${row})
+    set(package ${dependencies}/lib/cmake/${CMAKE_MATCH_1}/${CMAKE_MATCH_1})
+    file(CONFIGURE OUTPUT ${package}ConfigVersion.cmake CONTENT "set(PACKAGE_VERSION_COMPATIBLE TRUE)\n")
+    file(CONFIGURE OUTPUT ${package}Config.cmake CONTENT "if(NOT TARGET ${CMAKE_MATCH_2})
+    add_library(${CMAKE_MATCH_2} INTERFACE IMPORTED GLOBAL)
+    target_include_directories(${CMAKE_MATCH_2} SYSTEM INTERFACE ${dependencies}/include)
+endif()\n")
+endforeach()
+
+set(CMAKE_FIND_ROOT_PATH ${dependencies})
+set(CMAKE_PREFIX_PATH /)
+foreach(kind INCLUDE LIBRARY PACKAGE)
+    set(CMAKE_FIND_ROOT_PATH_MODE_${kind} ONLY)
+endforeach()
