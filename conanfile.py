@@ -59,15 +59,18 @@ class KviltConan(ConanFile):
         self.info.clear()
 
     def validate(self):
-        if self.settings.os != "Linux" or self.settings.arch not in ("x86_64", "armv8"):
-            raise ConanInvalidConfiguration(f"{self.ref} is for Linux on x86_64 and armv8")
+        if self.settings.os not in ("Linux", "Macos", "Windows") or self.settings.arch not in ("x86_64", "armv8"):
+            raise ConanInvalidConfiguration(f"{self.ref} is for Linux, macOS and Windows on x86_64 and armv8")
+        for component in ("postgres", "etcd", "redis"):
+            if self.settings.os == "Windows" and self.options.get_safe(f"with_{component}"):
+                raise ConanInvalidConfiguration(f"{self.ref}: with_{component} needs Linux or macOS")
         compiler = str(self.settings.compiler)
         with_libcxx = self.settings.get_safe("compiler.libcxx") == "libc++"
-        least = {"gcc": "12", "clang": "16" if with_libcxx else "19"}.get(compiler)
+        least = {"gcc": "12", "clang": "16" if with_libcxx else "19", "apple-clang": "16", "msvc": "194"}.get(compiler)
         if least is None or Version(self.settings.compiler.version) < least:
             found = f"{compiler} {self.settings.compiler.version}"
             raise ConanInvalidConfiguration(
-                f"{self.ref} needs gcc 12, clang 19, or clang 16 with libc++; not {found}")
+                f"{self.ref} needs gcc 12, clang 19 (16 with libc++), apple-clang 16 or msvc 194; not {found}")
         check_min_cppstd(self, 23)
 
     def source(self):
@@ -101,4 +104,8 @@ class KviltConan(ConanFile):
                 info.defines = [f"KVILT_WITH_{component.upper()}"]
             info.bindirs = []
             info.libdirs = []
-        self.cpp_info.components["kvilt"].system_libs = ["pthread"]
+        core = self.cpp_info.components["kvilt"]
+        core.system_libs = {"Linux": ["pthread"], "Windows": ["advapi32"]}.get(str(self.settings.os), [])
+        if self.settings.os == "Windows":  # see CMakeLists.txt
+            flags = {"gcc": ["-Wa,-mbig-obj"], "msvc": ["/bigobj", "/Zc:preprocessor"]}
+            core.cxxflags = flags.get(str(self.settings.compiler), [])

@@ -44,7 +44,7 @@ file(COPY ${CMAKE_CURRENT_LIST_DIR}/test_package DESTINATION ${recipe}/all)
 set(port ${OUT}/vcpkg/kvilt)
 string(JSON manifest REMOVE "${manifest}" features tests)
 string(JSON manifest SET "${manifest}" homepage "\"${homepage}\"")
-string(JSON manifest SET "${manifest}" supports "\"linux & (x64 | arm64)\"")
+string(JSON manifest SET "${manifest}" supports "\"(linux | osx | windows) & !uwp & (x64 | arm64)\"")
 file(WRITE ${port}/vcpkg.json "${manifest}\n")
 file(CONFIGURE OUTPUT ${port}/portfile.cmake @ONLY CONTENT [=[
 vcpkg_from_github(
