@@ -4,6 +4,6 @@
 /// The major version of kvilt.
 #define KVILT_VERSION_MAJOR 0
 /// The minor version of kvilt.
-#define KVILT_VERSION_MINOR 19
+#define KVILT_VERSION_MINOR 20
 /// The patch version of kvilt.
 #define KVILT_VERSION_PATCH 0
