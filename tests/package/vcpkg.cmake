@@ -32,7 +32,10 @@ set(triplet x64-linux)
 if(CMAKE_HOST_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
     set(triplet arm64-linux)
 endif()
-execute_process(COMMAND ${VCPKG} install "kvilt[lz4,zstd,postgres,etcd,redis]" --triplet ${triplet} --binarysource=clear
+# vcpkg uses the nearest manifest, which would otherwise be kvilt's own if OUT is inside the source tree.
+file(WRITE ${OUT}/vcpkg.json [[{"name": "consumer", "version": "0",
+    "dependencies": [{"name": "kvilt", "features": ["lz4", "zstd", "postgres", "etcd", "redis"]}]}]])
+execute_process(COMMAND ${VCPKG} install --triplet ${triplet} --binarysource=clear
     --overlay-ports=ports/vcpkg --overlay-ports=system --downloads-root=downloads --x-buildtrees-root=buildtrees
     --x-packages-root=packages --x-install-root=installed
     WORKING_DIRECTORY ${OUT} OUTPUT_VARIABLE output ERROR_VARIABLE output RESULT_VARIABLE code)
