@@ -1,4 +1,4 @@
-// What the tool needs from the operating system, apart from the files of a store.
+// The tool's operating system calls, other than those that access a store's files.
 #pragma once
 
 #include <cstdint>

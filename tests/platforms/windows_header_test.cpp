@@ -1,4 +1,4 @@
-// Compares kvilt's declarations of the Windows API with those of the SDK. The compiler compares the functions.
+// Checks kvilt's Windows API declarations against the SDK. A mismatched function signature is a redeclaration error.
 #include <kvilt/detail/env/os/win32.hpp>
 
 #include <windows.h>
